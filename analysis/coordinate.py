@@ -11,7 +11,7 @@
 `check` flags the rules behind each verdict that has no proof.  For these, a mechanism is inserted:
 a durable channel, a wait for windows or rounds, a seal, a log or atomic commit.  The table in
 `decisions.py` says which.  Channels and queues go the other way: each gets all guarantees,
-unless a rule, a line or a printed guess drops one.  The plan's ledger lists these decisions.
+unless a rule, a line or an exception drops one.  The plan's ledger lists these decisions.
 `audit/` then checks the plan against the guarantees.  All that is done for each component alone:
 see `plan/component_plans.py`.
 
@@ -185,7 +185,7 @@ def plan_data(original: ir.Deployment, result: Coordinated, request: PlanRequest
             Claim(insertion.mechanism, insertion.role, insertion.entries, insertion.rules)
             for insertion in plan.insertions
         ),
-        plan.guessed_lines,
+        plan.unwritten_lines,
         {verdict.collection: verdict.word for verdict in result.after.verdicts},
         is_forced=bool(request.option),
         is_explored=request.log != "paxos",
@@ -194,7 +194,7 @@ def plan_data(original: ir.Deployment, result: Coordinated, request: PlanRequest
 
 
 def _finish_result(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
-    """Return the result of the planner, with its ledger, guesses, warnings and refusals."""
+    """Return the result of the planner, with its ledger, questions, warnings and refusals."""
     best = subtract(best)
     in_memory = subjects_with(best.ledger, IN_MEMORY, ONCE_IN_MEMORY)
     system = best.result.inference.system
@@ -206,24 +206,25 @@ def _finish_result(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
     after = (best.result if is_same else analyse_deployment(deployed)).labelled_report()
     gaps = (verdict for verdict in after.verdicts if verdict.collection in after.only_unproved)
     findings = check_plan(best)
+    locations = RuleLocations.of(start.deployed.deployment)
+    located = (replace(one, text=locations.rewrite(one.text)) for one in best.questions)
     plan = CoordinationPlan(
         start.report.name,
         tuple(with_groups(insertion, start.inference.system) for insertion in best.insertions),
         tuple(dict.fromkeys(findings.refusals)),
         tuple(best.proposals),
         tuple(Unproved(verdict.collection, verdict.proof) for verdict in gaps),
-        guesses=tuple(findings.guesses),
         breaks_a_guarantee=bool(findings.broken_guarantees),
         broken_guarantees=tuple(findings.broken_guarantees),
         warnings=tuple(dict.fromkeys((*findings.broken_guarantees, *findings.warnings))),
-        rule_locations=RuleLocations.of(start.deployed.deployment),
+        rule_locations=locations,
         ledger=tuple(dict.fromkeys(best.ledger)),
-        questions=tuple(dict.fromkeys(best.questions)),
+        questions=tuple(dict.fromkeys(located)),
     )
     before = start.labelled_report()
     finished = with_inserted_by(start.deployed, deployed)
     split = messages_split_by(best.channel_guarantees, best.insertions)
-    torn = frozenset(label for one in split if one.should_be_whole() for label in one.labels)
+    torn = frozenset(label for one in split if one.is_kept_whole() for label in one.labels)
     programs = (role.program for role in deployed.deployment.roles)
     whole = best.request.kept.whole & frozenset().union(*map(whole_channels, programs))
     return Coordinated(

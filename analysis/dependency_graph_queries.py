@@ -228,7 +228,8 @@ class AnalysisGraph(DependencyGraph):
         one. So does a table that is stated to agree, if an accepted result would hide its races.
         """
         judged: dict[str, None] = {}
-        hidden = self._agreeing_tables_behind(self.accepting_lines)
+        accepted = self.upstream_collections(self.accepting_lines, lambda _: True)
+        hidden = self.agreeing_tables.intersection(accepted)
         unread = {
             id for component in self.strong_components for id in self._unread_collections(component)
         }
@@ -251,8 +252,18 @@ class AnalysisGraph(DependencyGraph):
             if line.kind == "accepted" and (role, line.collections[0]) in self._ids
         }
 
-    def _agreeing_tables_behind(self, ids: Iterable[str]) -> set[str]:
-        """Return the tables that feed some collections, and are stated to be equal at all nodes."""
+    @cached_property
+    def lossy_channels(self) -> set[str]:
+        """The channels that a line `assume("lossy", ...)` names."""
+        lines = ((role, line) for role in self.roles for line in self.program(role).intents)
+        named = (
+            (role, one) for role, line in lines if line.kind == "lossy" for one in line.collections
+        )
+        return {self._ids[place] for place in named if place in self._ids}
+
+    @cached_property
+    def agreeing_tables(self) -> set[str]:
+        """The tables that are stated to be equal at all nodes."""
         stated = set[str]()
         for role in self.roles:
             program = self.program(role)
@@ -260,7 +271,7 @@ class AnalysisGraph(DependencyGraph):
             copies = (line for line in program.intents if line.kind == "copies")
             names += (name for line in copies for name in line.collections)
             stated.update(self._ids[role, name] for name in names if (role, name) in self._ids)
-        return stated.intersection(self.upstream_collections(ids, lambda _: True))
+        return stated
 
     def _unread_collections(self, component: frozenset[str]) -> Iterable[str]:
         for id in component:

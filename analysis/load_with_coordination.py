@@ -77,7 +77,7 @@ def _with_coordination(plain: Target, spec: TargetSpec, log: LogKind = "paxos") 
         if saved is not None:
             return _apply_saved_plan(plain, spec, saved)
         found = coordinate_or_raise(plain, spec, log)
-        _cached_verdicts_and_guesses(file, lambda: found)
+        _cached_verdicts_and_lines(file, lambda: found)
         deployed, warnings = deployment_and_warnings(found, spec)
         _last_planned.clear()
         _last_planned[id(deployed.deployment)] = found
@@ -172,7 +172,7 @@ def plan_to_save(source: CompiledCluster, found: Coordinated, spec: TargetSpec) 
 def load_for_simulation(
     plain: Target, spec: TargetSpec, has_file: bool = True
 ) -> tuple[CompiledCluster, Verdicts, Sequence[tuple[str, str]]]:
-    """Return the coordinated deployment that nodes run, with its verdicts and its guesses.
+    """Return the coordinated deployment that nodes run, with its verdicts and unwritten lines.
 
     A target that was not loaded from a file has no saved plan.
     """
@@ -190,7 +190,7 @@ def load_for_simulation(
             else deployment_and_warnings(find(), spec)
         )
 
-    return cached_plan(file, plain, plan)[0], *_cached_verdicts_and_guesses(file, find)
+    return cached_plan(file, plain, plan)[0], *_cached_verdicts_and_lines(file, find)
 
 
 def coordinate_and_share(plain: Target, spec: TargetSpec, nodes: int = 1) -> Coordinated:
@@ -205,20 +205,20 @@ def coordinate_and_share(plain: Target, spec: TargetSpec, nodes: int = 1) -> Coo
         lambda: coordinate(plain, spec.mechanism, nodes=nodes, shards=spec.shards),
     )
     if found.runs and nodes == 1 and not (file := plan_cache_file(plain, spec, "paxos")).exists():
-        _cached_verdicts_and_guesses(file, lambda: found)
+        _cached_verdicts_and_lines(file, lambda: found)
         cached_plan(file, plain, lambda: deployment_and_warnings(found, spec))
     return found
 
 
-def _cached_verdicts_and_guesses(
+def _cached_verdicts_and_lines(
     plan_file: Path, find_out: Callable[[], Coordinated]
 ) -> tuple[Verdicts, Sequence[tuple[str, str]]]:
     """Return what a simulation must know about a cached plan, beside its rules."""
-    verdicts, guesses = cached_json(
-        f"verdicts and guesses\n{plan_file.name}",
-        lambda: (verdicts_of(found := find_out()), guesses_of(found)),
+    verdicts, lines = cached_json(
+        f"verdicts and lines\n{plan_file.name}",
+        lambda: (verdicts_of(found := find_out()), found.plan.unwritten_lines),
     )
-    return verdicts, guesses
+    return verdicts, lines
 
 
 def verdicts_of(found: Coordinated) -> Verdicts:
@@ -231,15 +231,6 @@ def verdicts_of(found: Coordinated) -> Verdicts:
             verdict.own,
         )
         for verdict in found.after.verdicts
-    ]
-
-
-def guesses_of(found: Coordinated) -> Sequence[tuple[str, str]]:
-    """Return the lines that a plan has guessed, each with its role."""
-    of_channels = (entry for entry in found.plan.ledger if entry.basis == "guessed")
-    return [
-        *found.plan.guessed_lines,
-        *dict.fromkeys((entry.role, entry.line) for entry in of_channels),
     ]
 
 

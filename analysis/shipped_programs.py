@@ -15,6 +15,10 @@ def is_library_file(file: str) -> bool:
     return bool(file) and Path(file).resolve().is_relative_to(PROGRAMS)
 
 
+def is_in_shared_state(file: str) -> bool:
+    return is_library_file(file) and Path(file).parent.name == "state"
+
+
 @cache
 def is_tested_with_protocol(rules: str, protocol: str) -> bool:
     """Return whether the rules in the file `rules` are tested with the shipped file `protocol`.

@@ -51,7 +51,6 @@ def _rehearsals(quick: bool) -> Row:
     """Plan and rehearse the ordinary programs of the tests, in this process."""
     from bloomish.analysis.check_pipeline import as_deployment
     from bloomish.analysis.coordinate import coordinate
-    from bloomish.analysis.load_with_coordination import guesses_of
     from bloomish.runtime.simulation.rehearsal.rehearse import rehearse
 
     planning = rehearsing = 0.0
@@ -59,7 +58,7 @@ def _rehearsals(quick: bool) -> Row:
         original, began = as_deployment(file), process_time()
         made = coordinate(file)
         planned = process_time()
-        rehearse(original, made.deployed, guesses_of(made))
+        rehearse(original, made.deployed, made.plan.unwritten_lines)
         planning += planned - began
         rehearsing += process_time() - planned
     return beside(

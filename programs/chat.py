@@ -9,7 +9,8 @@ Approach" (CIDR 2011), and the tutorial of Bud, its implementation in Ruby.
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, here, input, notin, output, roster, table, variables,
+    Address, Cluster, Program, _, assume, channel, here, input, notin, output, roster, table,
+    variables,
 )
 
 member, server, speaker, text = variables("member server speaker text")
@@ -22,6 +23,7 @@ class Chat(Program):
     welcome = channel(member=Address, server=Address)
     say = channel(server=Address, speaker=Address, text=str)
     hear = channel(member=Address, speaker=Address, text=str)
+    assume("lossy", join, welcome)      # a client asks until it is welcomed
 
 
 class Server(Chat):

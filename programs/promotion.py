@@ -29,6 +29,7 @@ class Group(Program):
     promote = channel(to=Address, node=Address, reign=int)
     request = channel(to=Address, client=Address, number=int)
     served = channel(to=Address, primary=Address, reign=int, number=int)
+    assume("lossy", promote)
 
 
 class Replica(Group):

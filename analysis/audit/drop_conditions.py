@@ -1,7 +1,6 @@
 """What must hold if a rule, a line or an exception lets a plan drop a mechanism.
 
 Each condition is necessary, and none is sufficient.  So the audit never objects to a right plan.
-A guess has no condition, because the plan prints it.
 """
 
 import re

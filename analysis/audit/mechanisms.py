@@ -24,8 +24,9 @@ LOG = "consensus"
 COMMIT = "atomic commit"
 DEDUPLICATION = "one voice"
 TIME_ORDER = "time order"
+SOFT_STATE = "soft state"
 WAITS = ("watermark", "rounds", "rest", "seal")
-KNOWN = (QUEUE, LOG, COMMIT, DEDUPLICATION, TIME_ORDER, *WAITS, "delivery", "rewrite")
+KNOWN = (QUEUE, LOG, COMMIT, DEDUPLICATION, TIME_ORDER, *WAITS, "delivery", "rewrite", SOFT_STATE)
 CONFLUENT = ("monotone", "eventual", "local", "protocol")
 """The verdicts which say that no schedule of the messages changes a result."""
 HARMLESS = ("snapshot", "convergent")
@@ -50,8 +51,8 @@ class PlanData:
     original: ir.Deployment
     coordinated: ir.Deployment
     claims: tuple[Claim, ...]
-    guesses: tuple[tuple[str, str], ...]
-    """Each `assume` line that the plan has guessed, after its role."""
+    unwritten: tuple[tuple[str, str], ...]
+    """Each `assume` line that the plan has inferred or asks for, after its role."""
     verdicts: Mapping[str, str]
     """The verdict on each collection of the coordinated program."""
     is_forced: bool = False
@@ -62,7 +63,7 @@ class PlanData:
 
 
 class Line(NamedTuple):
-    """An `assume` line, which the author has stated or the plan has guessed."""
+    """An `assume` line, which the author has stated or the plan follows unwritten."""
 
     kind: str
     role: str
@@ -72,7 +73,7 @@ class Line(NamedTuple):
     per: tuple[str, ...] = ()
 
     def __str__(self) -> str:
-        return f'the {"line" if self.is_stated else "guess"} "{self.kind}"'
+        return f'the {"line" if self.is_stated else "unwritten line"} "{self.kind}"'
 
 
 class Delivery(IntEnum):
@@ -102,7 +103,7 @@ class Mechanisms:
         self.ledger = [
             replace(entry, subject=self._full_name(entry.subject)) for entry in plan.ledger
         ]
-        self._lines = [*self._stated_lines(), *self._guessed_lines()]
+        self._lines = [*self._stated_lines(), *self._unwritten_lines()]
         self._orders = {arrival: self._confirmed_order(arrival) for arrival in rules.arrivals}
 
     def _full_name(self, name: str) -> str:
@@ -141,8 +142,8 @@ class Mechanisms:
                 known = frozenset(filter(None, names))
                 yield Line(intent.kind, role.name, known, intent.span, True, intent.per or ())
 
-    def _guessed_lines(self) -> Iterator[Line]:
-        for role, text in self.plan.guesses:
+    def _unwritten_lines(self) -> Iterator[Line]:
+        for role, text in self.plan.unwritten:
             kind, *spellings = re.findall(r"[\w.]+", text)[1:]
             local = self.rules.names
             names = (

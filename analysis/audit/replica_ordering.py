@@ -175,10 +175,15 @@ def _only_merges(rules: Rules, tables: set[str]) -> bool:
 
 
 def _is_forwarded(first: Message, second: Message) -> bool:
-    """Return whether one of two rows leads to the other, without leaving their role."""
+    """Return whether one of two rows is the other, passed on within their role.
+
+    Only then can one command stand for both.  A rule that reads a table sends a row of its own.
+    """
     between = {*first.path} ^ {*second.path}
     is_on_one_path = first in second.path or second in first.path
-    return is_on_one_path and all(hop.role == first.role for hop in between)
+    return is_on_one_path and all(
+        hop.role == first.role and not (hop.send and hop.send.reads) for hop in between
+    )
 
 
 def _chooses_copies_by_value(rules: Rules, message: Message, table: str) -> bool:

@@ -6,7 +6,7 @@ Begin with `decisions.py`: its table says which mechanism each point of order ge
 What the table asks:
 
 - `facts/`: what the rules do with a row.
-- `intent/`: what the author means, by a line or by a printed guess.
+- `intent/`: what the author means, and the questions about that.
 
 One folder for each mechanism:
 

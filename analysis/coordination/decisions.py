@@ -28,8 +28,12 @@ from bloomish.analysis.coordination.channels.reliable_delivery import (
 from bloomish.analysis.coordination.channels.rewrite_mechanism import Rewrite
 from bloomish.analysis.coordination.commit import commit_selection as commits
 from bloomish.analysis.coordination.commit.mechanism import AtomicCommit
-from bloomish.analysis.coordination.order.mechanism import Consensus, Queue
+from bloomish.analysis.coordination.order.mechanism import Consensus, Queue, SoftReads
 from bloomish.analysis.coordination.order.order_selection import points_needing_order, with_orders
+from bloomish.analysis.coordination.order.soft_state import (
+    rules_reading_soft_state,
+    with_soft_reads,
+)
 from bloomish.analysis.coordination.plan.mechanism import Mechanism
 from bloomish.analysis.coordination.plan.plan_in_progress import (
     AnalysedDeployment,
@@ -172,6 +176,19 @@ DECISIONS: tuple[Decision, ...] = (
         waits.prefers_quiescence,
         partial(waits.with_quiescence, search=decide_after_waits, is_last=False),
         (Row(FINAL, "all inputs are stated to end", Quiescence, "a wait for quiescence"),),
+        is_once=True,
+    ),
+    Decision(
+        rules_reading_soft_state,
+        with_soft_reads,
+        (
+            Row(
+                "reads both copies and a table that varies",
+                "it changes no table",
+                SoftReads,
+                "one replica's view",
+            ),
+        ),
         is_once=True,
     ),
     Decision(

@@ -1,4 +1,4 @@
-"""The ledger of a plan as text: its votes, guesses and exceptions, or all of it."""
+"""The ledger of a plan as text: its votes, inferences and exceptions, or all of it."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -17,8 +17,8 @@ def with_source_lines(entry: LedgerEntry, locations: RuleLocations) -> LedgerEnt
 
 
 def ledger_summary_lines(plan: CoordinationPlan) -> Iterator[str]:
-    """Yield each vote, each guess and each exception once, with all its subjects."""
-    for label in ("vote", "guessed", "exception"):
+    """Yield each vote, each inference and each exception once, with all its subjects."""
+    for label in ("vote", "inferred", "exception"):
         entries = (entry for entry in plan.ledger if _label(entry) == label)
         alike: dict[tuple[str, str], list[LedgerEntry]] = {}
         for entry in (with_source_lines(entry, plan.rule_locations) for entry in entries):
@@ -56,10 +56,9 @@ def _entry_text(entry: LedgerEntry) -> str:
 
 
 def _advice(entries: Iterable[LedgerEntry]) -> str:
-    """Return the lines that settle some guesses, and what removes them or an exception."""
-    listed = [entry for entry in entries if entry.basis != "stated"]
-    lines = " and ".join(dict.fromkeys(f"`{entry.line}`" for entry in listed if entry.line))
-    otherwise = next((f"`{entry.otherwise}`" for entry in listed if entry.otherwise), "")
-    if lines:
-        return f". If that is fine, write {lines}" + f"; otherwise {otherwise}" * bool(otherwise)
-    return f". To prevent that, write {otherwise}" if otherwise else ""
+    """Return what overrides an inference, or removes an exception."""
+    entry = next((entry for entry in entries if entry.otherwise), None)
+    if entry is None:
+        return ""
+    purpose = "If the nodes may differ" if entry.basis == "inferred" else "To prevent that"
+    return f". {purpose}, write `{entry.otherwise}`"

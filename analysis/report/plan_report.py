@@ -11,13 +11,11 @@ from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.order.mechanism import Consensus
 from bloomish.analysis.coordination.plan.coordination_plan import (
     ATTRIBUTE_DEFAULTS,
-    Answer,
     CoordinationPlan,
-    Guess,
     Insertion,
     Proposal,
 )
-from bloomish.analysis.coordination.plan.rule_locations import RuleLocations, without_repeated_files
+from bloomish.analysis.coordination.plan.rule_locations import without_repeated_files
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.proofs.replica_agreement_steps import SKIPPED
 from bloomish.analysis.report.idle_traffic import idle_traffic
@@ -35,10 +33,10 @@ from bloomish.analysis.report.ledger_text import (
     with_source_lines,
 )
 from bloomish.analysis.report.text_formatting import WIDTH, wrap_after_label
-from bloomish.analysis.verdicts.verdict_assignment import QUEUED
+from bloomish.analysis.verdicts.verdict_assignment import QUEUED, SPLIT
 from bloomish.ir.errors import location_text, pluralize
 
-UNEQUAL = "replicas with equal logs are not proved to be equal in these"
+OWN_ROWS = "the rules for these depend on the node that runs them"
 PROTOCOL_HINT = (
     "If the program settles this itself, as a protocol does, say so: `protocol(by=...)`."
 )
@@ -69,7 +67,6 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
             replace(proposal, text=locations.rewrite(proposal.text)) for proposal in plan.proposals
         ),
         not_proved=tuple(replace(gap, why=locations.rewrite(gap.why)) for gap in plan.not_proved),
-        guesses=tuple(_with_source_lines(guess, locations) for guess in plan.guesses),
         ledger=tuple(with_source_lines(entry, locations) for entry in plan.ledger),
     )
     data = as_json(located)
@@ -113,8 +110,7 @@ def _plan_warnings(coordinated: Coordinated) -> list[str]:
         for invariant in coordinated.after.invariants
         if not (invariant.confluent or coordinated.plan.insertions)
     )
-    guessed = [(guess.role, guess.taken.line) for guess in coordinated.plan.guesses]
-    asked = {role for role, line in guessed if line.startswith('assume("varies"')}
+    asked = {one.role for one in coordinated.plan.questions if one.kind == "copies"}
     replicas = {role: size for role, size in system.sizes.items() if role not in asked}
     warnings = (*local_input_warnings(system, replicas), *doubted, *coordinated.plan.warnings)
     return [*map(coordinated.plan.rule_locations.rewrite, warnings)]
@@ -122,8 +118,6 @@ def _plan_warnings(coordinated: Coordinated) -> list[str]:
 
 def _paragraphs(coordinated: Coordinated, details: bool) -> Iterator[Iterable[str]]:
     plan = coordinated.plan
-    for guess in plan.guesses:
-        yield _guess_lines(_with_source_lines(guess, plan.rule_locations))
     yield (f"warning: {warning}" for warning in _plan_warnings(coordinated))
     yield _open_need_lines(coordinated)
     yield (line for question in plan.questions for line in _help_lines(f"question: {question}"))
@@ -248,26 +242,6 @@ def _incomplete_finals(coordinated: Coordinated) -> set[str]:
     }
 
 
-def _with_source_lines(guess: Guess, locations: RuleLocations) -> Guess:
-    def located(answer: Answer) -> Answer:
-        return replace(answer, price=locations.rewrite(answer.price, [guess.role]))
-
-    return replace(
-        guess,
-        why=locations.rewrite(guess.why),
-        taken=located(guess.taken),
-        other=located(guess.other),
-    )
-
-
-def _guess_lines(guess: Guess) -> Iterator[str]:
-    yield from _wrap_text(f"guess: {guess.question} Write one line into class {guess.program}.")
-    for answer in (guess.taken, guess.other):
-        yield f"   {'taken' if answer is guess.taken else 'or':<8} {answer.line}"
-        yield from labelled_lines("", answer.price)
-    yield from labelled_lines("because", guess.why)
-
-
 def _queued_lines(coordinated: Coordinated) -> Iterator[str]:
     """Yield the results that are proved to follow from a queue, unless a guarantee is broken."""
     verdicts = coordinated.written_verdicts
@@ -283,12 +257,18 @@ def _per_node_lines(coordinated: Coordinated) -> Iterator[str]:
         for insertion in coordinated.plan.insertions
         if isinstance(insertion, Consensus)
     }
+    if coordinated.plan.breaks_a_guarantee:
+        return
     by_reason: dict[str, list[str]] = {}
     for verdict in coordinated.written_verdicts:
-        if verdict.own and verdict.word == "ordered" and verdict.role in roles:
-            by_reason.setdefault(SKIPPED if SKIPPED in verdict.advice else UNEQUAL, []).append(
-                verdict.collection
-            )
+        if (
+            verdict.own
+            and verdict.word == "ordered"
+            and verdict.role in roles
+            and verdict.advice != QUEUED
+        ):
+            reason = next((one for one in (SKIPPED, SPLIT) if one in verdict.advice), OWN_ROWS)
+            by_reason.setdefault(reason, []).append(verdict.collection)
     for reason, names in by_reason.items():
         yield from _wrap_text(f"{', '.join(names)}: per node: {reason}")
 
@@ -313,6 +293,8 @@ def _summary_line(coordinated: Coordinated) -> str:
         "question": len(coordinated.plan.questions),
     }
     left = " and ".join(pluralize(count, what) for what, count in counts.items() if count)
+    if coordinated.plan.breaks_a_guarantee and not left:
+        left = pluralize(len(coordinated.plan.broken_guarantees), "broken guarantee")
     if left and not after:
         return f"{coordinated.plan.name}: {needed}, and the plan has {left}"
     gaps += f", and {left}" if left else ""

@@ -142,6 +142,8 @@ class MessageLossAnalysis:
         repaired = self._is_repaired(table)
         for node in self._upstream_collections(table):
             for rule_node in self.system.producers[node]:
+                if self._is_loss_accepted(node, table):
+                    break
                 emptied = self._prematurely_emptied_table(rule_node, table)
                 if not emptied and not self._sends_once(rule_node):
                     continue
@@ -153,6 +155,10 @@ class MessageLossAnalysis:
                     yield MessageLoss(rule_node, table, durable_copy, differs, emptied)
         if not repaired:
             yield from self._volatile_state_losses(table)
+
+    def _is_loss_accepted(self, channel: str, table: str) -> bool:
+        """Return whether a line lets a channel lose rows, and none says that a table is equal."""
+        return channel in self.system.lossy_channels and table not in self.system.agreeing_tables
 
     def _upstream_collections(self, collection: str) -> Mapping[str, None]:
         """Return a collection and all collections that feed it.

@@ -17,7 +17,6 @@ from bloomish.analysis.coordination.plan.plan_file import write_saved_plan
 from bloomish.analysis.coordination.plan.saved_plan import SavedPlan
 from bloomish.analysis.load_with_coordination import (
     coordinate_and_share,
-    guesses_of,
     missing_coordination_warning,
     plan_to_save,
 )
@@ -56,7 +55,7 @@ ALONE = "nothing is inserted into a cluster that has a service; give it a cluste
 @click.option(
     "--strict",
     is_flag=True,
-    help="Also exit with 1 if a guess drops a mechanism. Write the guessed line to settle it.",
+    help="Also exit with 1 if the plan has a warning about its cost.",
 )
 @MECHANISM
 @SHARDS
@@ -121,9 +120,9 @@ def coordinate(
     spec = TargetSpec(target, True, mechanism or "", shards)
     with showing_progress():
         coordinated = test_coordinated_plan(coordinate_and_share(loaded, spec, replicas), loaded)
-        before, guessed = as_deployment(loaded, replicas), guesses_of(coordinated)
+        before, unwritten = as_deployment(loaded, replicas), coordinated.plan.unwritten_lines
         rehearsal = (
-            cached_rehearsal(before, coordinated.deployed, guessed, spec.mechanism)
+            cached_rehearsal(before, coordinated.deployed, unwritten, spec.mechanism)
             if coordinated.runs
             else None
         )
@@ -145,11 +144,6 @@ def coordinate(
         click.echo(render(coordinated), err=True, nl=False)
     for line in rehearsal_lines(rehearsal) if form != "json" else ():
         click.echo(line, err=not plan and output is None)
-    if strict and (lines := coordinated.plan.dropping_guesses):
-        help_ = (
-            f"write {' and '.join(f'`{line}`' for line in lines)}, or what the plan names instead"
-        )
-        click.echo(f"bloomish: {Message('a guess drops a mechanism', help_)}", err=True)
     if not coordinated.runs:
         if output is not None:
             click.echo(f"bloomish: {output} is not written: rules are still flagged", err=True)

@@ -203,8 +203,8 @@ def _rehearsal_of(spec: TargetSpec) -> Rehearsal | None:
         return None
     from bloomish.analysis.check_pipeline import as_deployment  # late: the prover is slow to import
 
-    after, _, guessed = load_for_simulation(plain, spec)
-    return cached_rehearsal(as_deployment(plain), after, guessed, spec.mechanism)
+    after, _, unwritten = load_for_simulation(plain, spec)
+    return cached_rehearsal(as_deployment(plain), after, unwritten, spec.mechanism)
 
 
 def _story_files(name: str | None) -> Sequence[Path]:

@@ -32,7 +32,7 @@ def start_fork_server() -> None:
 async def check_in_worker(
     path: Path, load_seconds: float, check_seconds: float
 ) -> AsyncGenerator[Findings]:
-    """Yield the findings after loading a file, and then those after checking it.
+    """Yield the findings after loading a file, and then those of each later step.
 
     Raise TimeoutError if a step takes too long, and EOFError if the worker dies.  Closing the
     generator ends the worker, and the processes that it has started.
@@ -44,12 +44,10 @@ async def check_in_worker(
             worker.start()
         assert worker.pid is not None
         try:
-            for seconds in (load_seconds, check_seconds):
-                await asyncio.wait_for(_readable(connection), seconds)
-                findings: Findings = connection.recv()
+            await asyncio.wait_for(_readable(connection), load_seconds)
+            while findings := connection.recv():
                 yield findings
-                if findings.is_final:
-                    break
+                await asyncio.wait_for(_readable(connection), check_seconds)
         finally:
             worker.kill()  # it may not have its own group yet
             with suppress(ProcessLookupError):
@@ -74,6 +72,7 @@ def _work(path: Path, connection: Connection) -> None:
     threading.Thread(target=_end_with_server, args=(connection,), daemon=True).start()
     for findings in check_file(path):
         connection.send(findings)
+    connection.send(None)
     _end_with_server(connection)
 
 

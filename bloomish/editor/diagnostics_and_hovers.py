@@ -15,6 +15,15 @@ Schema = dict[str, dict[str, Columns]]
 
 
 @dataclass(frozen=True, slots=True)
+class QuickFix:
+    """An answer to a question: a line for the class `program`, or an option of some `channels`."""
+
+    text: str
+    program: str
+    channels: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class EditorProblem:
     """An error, a warning or a note about the statement that has these `lines`."""
 
@@ -22,6 +31,7 @@ class EditorProblem:
     message: str
     lines: range = range(1)
     code: str = ""
+    fixes: tuple[QuickFix, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +52,6 @@ class Findings:
     explanations: tuple[HoverExplanation, ...] = ()
     schema: Schema = field(default_factory=dict)
     imported_files: frozenset[str] = frozenset()
-    is_final: bool = True
 
     @property
     def has_errors(self) -> bool:

@@ -14,6 +14,7 @@ from types import ModuleType
 
 from bloomish import ir
 from bloomish.analysis.check_result import Report
+from bloomish.analysis.load_with_coordination import coordinate_and_share
 from bloomish.analysis.report import full_report, service_report
 from bloomish.analysis.report.cause_ranking import ranked_causes
 from bloomish.analysis.target_loading import load_for_analysis
@@ -22,6 +23,7 @@ from bloomish.editor.diagnostics_and_hovers import (
     EditorProblem,
     Findings,
     HoverExplanation,
+    QuickFix,
     Schema,
 )
 from bloomish.editor.trusted_folders import is_trusted
@@ -38,7 +40,7 @@ from bloomish.targets.roles_and_nodes import unfilled_roster_warnings
 
 
 def check_file(path: Path) -> Iterator[Findings]:
-    """Yield the findings of loading a file.  If it has programs, then also yield their verdicts."""
+    """Yield the findings of loading a file.  Then yield its verdicts, and its plans' questions."""
     _set_up_project_environment(path)
     preloaded = set(sys.modules)
     try:
@@ -51,8 +53,10 @@ def check_file(path: Path) -> Iterator[Findings]:
         return
     files = (getattr(sys.modules[name], "__file__", None) for name in set(sys.modules) - preloaded)
     imported = frozenset(os.path.realpath(file) for file in files if isinstance(file, str))
-    loaded = Findings(tuple(dict.fromkeys(problems)), (), schema, imported, is_final=not targets)
+    loaded = Findings(tuple(dict.fromkeys(problems)), (), schema, imported)
     yield loaded
+    if not targets:
+        return
 
     explanations: list[HoverExplanation] = []
     for target in targets:
@@ -67,12 +71,34 @@ def check_file(path: Path) -> Iterator[Findings]:
                 replace(problem, severity="note") for problem in _find_warnings(notes, target, path)
             )
             explanations += _verdict_explanations(report, target, path)
-    yield replace(
+    checked = replace(
         loaded,
         problems=tuple(dict.fromkeys(problems)),
         explanations=tuple(dict.fromkeys(explanations)),
-        is_final=True,
     )
+    yield checked
+    asked = (problem for target in targets for problem in _questions(target, path))
+    if not checked.has_errors and (questions := tuple(dict.fromkeys(asked))):
+        yield replace(checked, problems=(*checked.problems, *questions))
+
+
+def _questions(target: Target, path: Path) -> Iterator[EditorProblem]:
+    """Yield the questions of a cluster's plan, each with its answers as fixes."""
+    if target.cluster is None or split_target(target) is not None:
+        return
+    try:
+        plan = coordinate_and_share(target, replace(target.spec, coordinate=True)).plan
+    except BloomishError:
+        return  # `coordinate` says why, and the program may be meant to run as written
+    classes = {role.name: role.program.name for role in target.cluster.deployment.roles}
+    for question in (one for one in plan.questions if _is_in(one.span, path)):
+        program = classes.get(question.role, "")
+        fixes = [QuickFix(line, program) for line in question.lines]
+        if any(answer.line == "fifo=True" for answer in question.answers):
+            channels = re.findall(r"[\w.]+", question.lines[0])[2:]
+            fixes.append(QuickFix("fifo=True", program, tuple(channels)))
+        message = str(replace(question, span=ir.Span()))
+        yield EditorProblem("note", message, _span_lines(question.span), "question", tuple(fixes))
 
 
 def _set_up_project_environment(path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Speaks the Language Server Protocol: problems, verdicts, hovers and completions."""
+"""Speaks the Language Server Protocol: problems, fixes, verdicts, hovers and completions."""
 
 import asyncio
 import os
@@ -15,6 +15,7 @@ from pygls.lsp.server import LanguageServer
 from pygls.uris import to_fs_path
 from pygls.workspace import TextDocument
 
+from bloomish.editor.answers import insertions_for
 from bloomish.editor.check_subprocess import check_in_worker, start_fork_server
 from bloomish.editor.completion import methods, missing_columns
 from bloomish.editor.diagnostics_and_hovers import EditorProblem, Findings, HoverExplanation, Schema
@@ -223,6 +224,30 @@ def _close(params: lsp.DidCloseTextDocumentParams) -> None:
     if file := server.files.pop(params.text_document.uri, None):
         file.cancel_check()
         server.text_document_publish_diagnostics(lsp.PublishDiagnosticsParams(file.uri, []))
+
+
+@server.feature(lsp.TEXT_DOCUMENT_CODE_ACTION)
+def _answers(params: lsp.CodeActionParams) -> list[lsp.CodeAction]:
+    """Offer each answer to the questions at the selected lines."""
+    uri = params.text_document.uri
+    if uri not in server.files:
+        return []
+    document = server.workspace.get_text_document(uri)
+    moved = server.files[uri].map_saved_lines_to_buffer(document)
+    selected = range(params.range.start.line, params.range.end.line + 1)
+    problems = server.files[uri].findings.problems
+    asked = (one for one in problems if any(moved.get(line) in selected for line in one.lines))
+    actions = []
+    for fix in dict.fromkeys(fix for problem in asked for fix in problem.fixes):
+        edits = []
+        for line, column, text in insertions_for(document.source, fix):
+            before = _lines(document)[line].encode()[:column].decode()
+            at = lsp.Position(line, document.position_codec.client_num_units(before))
+            edits.append(lsp.TextEdit(lsp.Range(at, at), text))
+        if edits:
+            edit = lsp.WorkspaceEdit({uri: edits})
+            actions.append(lsp.CodeAction(fix.text, lsp.CodeActionKind.QuickFix, edit=edit))
+    return actions
 
 
 @server.feature(lsp.TEXT_DOCUMENT_INLAY_HINT)

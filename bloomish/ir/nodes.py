@@ -567,6 +567,7 @@ class Intent:
       tables, outputs or channels.
     - "optional": it votes yes even if the part does not change them.
     - "lossy": rows of these channels may be lost, but stay in order.
+    - "idempotent": a second copy of a row of these channels changes nothing.
     - "unordered": rows of these channels may take effect in any order.
     - "forgets": a restart may lose the rows that wait in these tables.
     - "unread": no client reads these tables, so windows may keep partial results instead of rows.
@@ -577,7 +578,7 @@ class Intent:
 
     kind: OneOf[
         "copies", "varies", "together", "apart", "decides", "optional", "lossy", "unordered",
-        "forgets", "unread", "finite", "endless", "accepted",
+        "idempotent", "forgets", "unread", "finite", "endless", "accepted",
     ]  # fmt: skip
     collections: tuple[str, ...]
     span: Span = field(default=Span(), compare=False)

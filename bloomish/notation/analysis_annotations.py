@@ -22,7 +22,7 @@ from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 KINDS = ("fd", "sealed", "injective", "ends", "changes")
 OF_EFFECTS = ("decides", "optional")
 OF_TABLES = ("copies", "varies", *OF_EFFECTS, "forgets", "unread")
-OF_MESSAGES = ("together", "apart", "lossy", "unordered")
+OF_MESSAGES = ("together", "apart", "lossy", "unordered", "idempotent")
 OF_INPUTS = ("finite", "endless")
 
 
@@ -136,6 +136,8 @@ def assume(
       `assume("optional", members, ...)` says that a transaction commits without that change, too.
     - `assume("lossy", beat, ...)`: rows of these channels may be lost, but stay in order.
     - `assume("unordered", put, drop, ...)`: rows of these channels may take effect in any order.
+    - `assume("idempotent", retry, ...)`: a second copy of a row changes nothing, so a sender need
+      not keep each retry for a node that is down.
     - `assume("forgets", buffer, ...)`: a restart may lose the rows that wait in these tables.
     - `assume("unread", clicks, ...)`: no client reads these tables, so windows may keep partial
       results instead of their rows.
@@ -188,8 +190,8 @@ def assume(
             'write "fd" (the key determines the value), "sealed" (complete for each key), '
             '"injective" (one value for each key, and one key for each value) or "ends" (the '
             'client has no more rows of the key); or "changes", "copies", "varies", "together", '
-            '"apart", "decides", "optional", "lossy", "unordered", "forgets", "unread", "finite", '
-            '"endless" or "accepted"',
+            '"apart", "decides", "optional", "lossy", "unordered", "idempotent", "forgets", '
+            '"unread", "finite", "endless" or "accepted"',
         )
     if not isinstance(collection, Collection):
         fail(
@@ -251,8 +253,8 @@ def _make_intent(kind: Any, named: list[Any], below: str) -> ir.Intent:
     kinds: tuple[str, ...]
     what, kinds = ("tables", ("table",)) if is_of_tables else ("channels", ("channel", "input"))
     example = f'write `assume("{kind}", {"owners" if is_of_tables else "debit, credit"})`'
-    if kind == "lossy":
-        kinds, example = ("channel",), 'write `assume("lossy", heartbeat)`'
+    if kind in ("lossy", "idempotent"):
+        kinds, example = ("channel",), f'write `assume("{kind}", heartbeat)`'
     elif kind in OF_EFFECTS:
         what, kinds = "tables, outputs or channels", ("table", "output", "channel")
     elif kind in OF_INPUTS:

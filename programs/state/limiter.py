@@ -9,8 +9,8 @@ Replicas that hear of two requests in different orders would give the last permi
 """
 
 from bloomish import (
-    Address, Any, Cluster, Key, Program, _, channel, greatest, here, input, notin, now, output,
-    roster, scratch, table, use, variables,
+    Address, Any, Cluster, Key, Program, _, assume, channel, greatest, here, input, notin, now,
+    output, roster, scratch, table, use, variables,
 )
 from bloomish.programs.state.clock import Clock, rounded_up
 
@@ -32,6 +32,7 @@ class Limiter(Program):
     clock.dated = scratch(request=str, key=Any, limit=int, seconds=float, time=float)
     permits = table(key=Key(Any), number=Key(int), end=float, deadline=float)
     last = table(key=Key(Any), number=int, end=float)
+    assume("copies", permits, last)
     full = scratch(request=str, seconds=float)
     given = scratch(key=Any, number=int, end=float)
 

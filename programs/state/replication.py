@@ -23,7 +23,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from bloomish import Program, ProgramError, Service, ir, protocol, roster, use
+from bloomish import Program, ProgramError, Service, assume, ir, protocol, roster, use
 from bloomish.checks.service_validation import operations_by_call_collection
 from bloomish.ir import expression_rewriting
 from bloomish.ir.service_structure import ANSWER, DUE, ID, REFUSE, part_name
@@ -70,6 +70,8 @@ class replicate:
             if name not in self._operations and "." not in name:
                 columns = _per_call(one.columns) if name in self._callers else one.columns
                 self._declare(replace(one, columns=columns))
+        tables = (name for name, one in self._collections.items() if one.kind == "table")
+        assume("copies", *(self._heads[name] for name in tables))
         for facts in source.facts:
             given = StatedFacts(self._heads[facts.collection], facts.rows, None, facts.span)
             self._inside.statements.facts.append(given)
@@ -184,6 +186,7 @@ class replicate:
                 raise _unsupported(one, "a timer without one rule that ends in `... <= now()`")
         self._state(waiting, (time, *rules[0].args), rules[0].body[:-1], rules[0])
         self._send(name, one.columns, (ir.Const(""), *args), due)
+        assume("lossy", self._heads[f"calls.{name}"])  # a row stays due until a call comes through
 
     def _send(
         self, name: str, columns: Sequence[ir.Column], args: Sequence[ir.Expr], body: ir.Atom

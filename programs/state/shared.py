@@ -12,8 +12,8 @@ Algorithms for Replicated Database Maintenance" (PODC 1987), for telling what is
 """
 
 from bloomish import (
-    Address, Any, Key, Program, _, channel, converged, here, notin, now, roster, scratch,
-    table, variables,
+    Address, Any, Key, Program, _, assume, channel, converged, here, notin, now, roster,
+    scratch, table, variables,
 )
 
 key, node, since, value = variables("key node since value")
@@ -28,6 +28,7 @@ class Shared(Program):
     tell = channel(to=Key(Address), key=Key(Any), value=Any, durable=True)
     hello = channel(to=Address, node=Address, durable=True)
     converged(rows)
+    assume("unordered", tell, hello)
 
     tell(node, key, value) <~ rows(key, value) & replicas(node) & (node != here)
     rows(key, value) <= tell(_, key, value)

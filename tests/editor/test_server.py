@@ -11,6 +11,7 @@ import pytest
 from lsprotocol import types as lsp
 
 from benchmarks.editor_client import connected_editor
+from bloomish import coordinate
 from bloomish.editor.trusted_folders import trust_folder
 from tests.pages import ROOT
 
@@ -275,3 +276,59 @@ def test_a_file_that_never_ends_is_stopped(project):
         assert "loading this file was stopped after 1 s" in error.message
 
     play(project, scene, "--timeout", "1")
+
+
+ASKING = """from bloomish import Address, Cluster, Key, Program, _, channel, here, now, periodic
+from bloomish import roster, table, variables
+
+at, node = variables("at node")
+
+
+class Wire(Program):
+    beat = channel(to=Address, node=Address, at=float)
+
+
+class Worker(Wire):
+    masters = roster("master")
+    pulse = periodic(1.0)
+    Wire.beat(node, here, now()) <~ pulse(_) & masters(node)
+
+
+class Master(Wire):
+    heard = table(node=Key(Address), at=float)
+    heard(node, at) <+- Wire.beat(_, node, at)  # é
+
+
+cluster = Cluster(master=Master * 3, worker=Worker)
+"""
+
+
+@pytest.mark.parametrize("choice", [0, 1])
+def test_each_answer_to_a_question_is_a_fix_that_settles_it(project, choice):
+    path = project / "beats.py"
+
+    async def scene(editor):
+        assert await opened(editor, path, ASKING) == await editor.diagnostics(path) == []
+        asked = await editor.diagnostics(path)
+        assert {one.code for one in asked} == {"question"}
+        titles, edits = [], []
+        for question in asked:
+            document = lsp.TextDocumentIdentifier(path.as_uri())
+            params = lsp.CodeActionParams(document, question.range, lsp.CodeActionContext([]))
+            actions = await editor.text_document_code_action_async(params)
+            titles += (action.title for action in actions)
+            edits += actions[choice].edit.changes[path.as_uri()]
+        assert sorted(titles) == [
+            'assume("copies", heard)',
+            'assume("lossy", Wire.beat)',
+            'assume("varies", heard)',
+            "fifo=True",
+        ]
+        lines = ASKING.split("\n")
+        for edit in edits:
+            at, line = edit.range.start, lines[edit.range.start.line]
+            lines[at.line] = line[: at.character] + edit.new_text + line[at.character :]
+        path.write_text("\n".join(lines))
+
+    play(project, scene)
+    assert not coordinate(str(path)).plan.questions

@@ -11,7 +11,7 @@ from bloomish import coordinate
 from bloomish.analysis.audit.required_guarantees import Guarantee
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordinate import make_request, plan_data
-from bloomish.analysis.load_with_coordination import guesses_of, verdicts_of
+from bloomish.analysis.load_with_coordination import verdicts_of
 from bloomish.runtime.simulation import coordinated as judging
 from bloomish.runtime.simulation.coordinated.liveness_checks import needless_waits
 from bloomish.runtime.simulation.coordinated.load_with_original import attach_original
@@ -55,7 +55,9 @@ class Trial:
         return {need.guarantee for need in open_needs(plan)}
 
     def rehearsal(self):
-        found = rehearse(as_deployment(self._original), self._deployed, guesses_of(self._made))
+        found = rehearse(
+            as_deployment(self._original), self._deployed, self._made.plan.unwritten_lines
+        )
         return {found.difference.law} if found.difference else set()
 
     def judge(self):
@@ -67,7 +69,7 @@ class Trial:
         wrong, made = self._wrong, self._made
         spec = TargetSpec("wrong", coordinate=True, mechanism=wrong.mechanism)
         nodes = attach_original(
-            self._original, self._deployed, verdicts_of(made), spec, (), guesses_of(made)
+            self._original, self._deployed, verdicts_of(made), spec, (), made.plan.unwritten_lines
         )
         faults = parse_schedule(wrong.faults, nodes.nodes)
         world = JudgedWorld(nodes, 0, parse_rates(wrong.rates or "none"), faults)

@@ -154,8 +154,9 @@ FOUND = {
         "copies differ:",
         inserts=((1, "server-0", "put", (0, 1)), (1, "server-1", "put", (0, 2))),
     ),
-    "the accounts of branches are guessed to be copies": WrongPlan(
+    "the accounts of branches are called copies": WrongPlan(
         """  branch * 3:
+    assume("copies", value)
     value <= [(0, 100)]
     value(0, n - v) <+- move(x, _, _, v) & value(0, n) & (n >= v)
     a(x, 0, v) <~ move(x, _, _, v) & value(0, n) & (n >= v)
@@ -187,6 +188,7 @@ FOUND = {
 """,
         "rehearsal",
         "calm",
+        mechanism="fifo",
         inserts=((1, "client-0", "choose", (0, frozenset({"a@x", "b@x"}))),),
         harm=("server-0", "members", [(0, "b@x")]),
     ),

@@ -32,7 +32,7 @@ def program(name):
 @pytest.mark.parametrize("name", NAMES)
 def test_the_plan_is_the_expected_one(name):
     made = coordinate(program(name).cluster)
-    assert made.runs and not made.plan.guesses
+    assert made.runs and not any(one.answers for one in made.plan.questions)
     orders = [one for one in made.plan.insertions if one.mechanism in WORDS]
     found = {one.role: WORDS[one.mechanism] for one in reversed(orders)}  # a log comes first
     expected = program(name).ORDERS

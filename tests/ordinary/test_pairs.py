@@ -57,7 +57,7 @@ def terms_of(plan, names):
 def test_a_pair_has_a_plan(pair):
     names = PAIRS[pair]
     made = coordinate(composed(names))
-    assert (made.status, made.plan.guesses, made.plan.warnings) == (0, (), ())
+    assert (made.status, made.plan.warnings) == (0, ())
     alone = [coordinate(composed([name])).plan for name in names]
     changed = terms_of(made.plan, names) ^ set().union(*(terms_of(one, names) for one in alone))
     first, second = ({one.role for one in plan.insertions if one.has_log} for plan in alone)

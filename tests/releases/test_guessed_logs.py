@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.analysis.coordination.test_calm_guesses import MAP
+from tests.analysis.coordination.test_proved_tables import MAP
 from tests.operations.cashbook import until
 from tests.releases.old_folders import HEADER, recorded_cluster
 from tests.releases.test_repaired_plans import runs_new_rules

@@ -11,7 +11,6 @@ from bloomish import coordinate
 from bloomish.analysis.result_cache import deserialize_plan
 from bloomish.runtime.simulation.coordinated.load_with_original import (
     attach_original,
-    guesses_of,
     verdicts_of,
 )
 from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
@@ -249,7 +248,7 @@ CASES = {
 
 def objections(original, deployed, verdicts, guesses, play):
     spec = TargetSpec("case", coordinate=True)
-    world = JudgedWorld(attach_original(original, deployed, verdicts, spec, guesses=guesses))
+    world = JudgedWorld(attach_original(original, deployed, verdicts, spec, unwritten=guesses))
     run = SimulatedRun(world, 2_000)
     play(run)
     run.go(2)
@@ -271,10 +270,12 @@ def test_the_judge_rejects_the_old_plan_only(name, release_at, tmp_path):
     old_guesses, _, old_plan = printed.partition("\n")
     original = load(str(path))
     today = coordinate(original)
-    guesses = guesses_of(today) if case.needs_guess else json.loads(old_guesses)
+    guesses = today.plan.unwritten_lines if case.needs_guess else json.loads(old_guesses)
     found = objections(original, deserialize_plan(old_plan)[0], [], guesses, case.play)
     assert any(objection.startswith(case.objection) for objection in found), found
     assert today.status == int(case.asks or not case.is_repaired)
     if case.is_repaired:
         verdicts = verdicts_of(today)
-        assert not objections(original, today.deployed, verdicts, guesses_of(today), case.play)
+        assert not objections(
+            original, today.deployed, verdicts, today.plan.unwritten_lines, case.play
+        )

@@ -2,8 +2,8 @@
 
 A plan begins with everything: each channel delivers once and in its sender's order, and each node
 takes one message at a time.  A mechanism is dropped only by a rule of the closed list, by a line of
-the author, by a printed guess, or by an exception that the plan names.  So a pattern that no rule
-knows costs speed, and loses no row.
+the author, or by an exception that the plan names.  So a pattern that no rule knows costs speed,
+and loses no row.
 
 The mechanisms, each with its insertion:
 

@@ -7,9 +7,9 @@ from itertools import combinations_with_replacement
 
 from bloomish import ir
 from bloomish.analysis.coordination.channels.channel_rules import (
+    is_order_visible,
     may_arrive_in_any_order,
     may_undo_a_timeout,
-    only_adds,
 )
 from bloomish.analysis.coordination.channels.repeated_channels import RepeatedChannels
 from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role
@@ -17,7 +17,6 @@ from bloomish.analysis.coordination.facts.commutation import order_dependencies
 from bloomish.analysis.coordination.facts.effect_properties import (
     bound_by,
     is_idempotent,
-    is_monotone,
     is_reply,
     is_timed,
     merges,
@@ -64,13 +63,6 @@ def _exception(channel: str, mechanism: str, name: Exemption) -> LedgerEntry:
     reason, option = EXCEPTIONS[name]
     return LedgerEntry(
         "channel", channel, mechanism, "exception", reason, exception=name, otherwise=option
-    )
-
-
-def lossy_guess(channel: str, mechanism: str, reason: str) -> LedgerEntry:
-    line = assume_line_text("lossy", [channel])
-    return LedgerEntry(
-        "channel", channel, mechanism, "guessed", reason, line=line, otherwise="fifo=True"
     )
 
 
@@ -132,7 +124,7 @@ class ChannelChoices:
                 yield from chosen
                 if node.lattices and self._is_each_row_needed(id):
                     yield _exception(id, chosen[0].mechanism, "lattice")
-        yield from self._client_order_guesses()
+        yield from self._reordered_channels()
 
     def _is_each_row_needed(self, channel: str) -> bool:
         effects = self._effects
@@ -166,16 +158,16 @@ class ChannelChoices:
             yield self._lossy(id, ledger.LOSSY, MAY_BE_LOST)
         elif exception := self._exception_for_replicas(id):
             yield _exception(id, ledger.PLAIN, exception)
-        elif may_arrive_in_any_order(
-            effects, id, is_confluent(effects.system, [id], self._verdicts)
-        ):
+        elif may_arrive_in_any_order(effects, id, self._is_confluent(id, declared)):
             mechanism = ledger.DURABLE if id in self._on_disk else ledger.ONCE_IN_MEMORY
             reason = "each row arrives once, and only adds to a result"
             yield LedgerEntry("channel", id, mechanism, "proved", reason, rule="any order")
             if id not in self._on_disk:
                 yield _exception(id, mechanism, "in memory")
-        elif declared.durable and self._may_stay_unordered(id):
-            yield self._unordered([id], id, ledger.DURABLE, "fifo=True")
+        elif declared.durable and self._guarantees.stated.is_unordered(
+            self._channels_in_one_order_with(id)
+        ):
+            yield self._unordered([id], id, ledger.DURABLE)
         elif id not in self._on_disk:
             is_read = self._is_read_or_answer(id)
             yield _exception(id, ledger.IN_MEMORY, "read" if is_read else "in memory")
@@ -184,43 +176,34 @@ class ChannelChoices:
             exceptions = [] if declared.durable else [*self._for_shown_rows(id, ledger.FIFO)]
             yield from exceptions or [LedgerEntry("channel", id, ledger.FIFO, reason=IN_ORDER)]
 
-    def _may_stay_unordered(self, channel: str) -> bool:
-        """Guess whether a channel that is declared without an order carries a replicated value.
+    def _is_confluent(self, id: str, declared: ir.Collection) -> bool:
+        """Test the results behind a channel.  Behind a durable one, they need only converge."""
+        same = {"convergent": "eventual"} if declared.durable else {}
+        verdicts = {name: same.get(word, word) for name, word in self._verdicts.items()}
+        return is_confluent(self._effects.system, [id], verdicts)
 
-        Then no timer looks for a missing row, and no other row of the same sender does.
-        """
+    def _channels_in_one_order_with(self, channel: str) -> set[str]:
+        """Return a channel, and those of the same two roles whose rows it must not overtake."""
         effects = self._effects
-        written = effects.written_by(channel)
-        readers = [one for one in effects.all if one.reads & written]
-        timed = (one for one in readers if is_timed(effects, one) and one.head.kind != "output")
-        joined = {table for reader in readers for table in reader.reads}
-        senders = {send.unit.role for send in effects.producers[channel]}
-        receivers = {arrival.role for arrival in effects.receivers[channel]}
-        return (
-            only_adds(effects, channel)
-            and all(is_monotone(effects, reader) for reader in timed)
-            and not any(
-                joined & (arrival.read | arrival.written) and not merges(effects, send.head.id)
-                for send in effects.all
-                if send.is_send and send.unit.role in senders
-                if any(first.role in receivers for first in effects.receivers[send.head.id])
-                for arrival in effects.reached_by(send.head.id)
-            )
-        )
 
-    def _unordered(
-        self, channels: Collection[str], id: str, mechanism: str, otherwise: str
-    ) -> LedgerEntry:
-        basis: ledger.Basis = (
-            "stated" if self._guarantees.stated.is_unordered(channels) else "guessed"
-        )
+        def links(id: str) -> set[tuple[str, str]]:
+            sends, receivers = effects.producers[id], effects.receivers[id]
+            return {(send.unit.role, to.role) for send in sends for to in receivers}
+
+        beside = (id for id in self.repeated.channels if links(id) & links(channel))
+        return {channel, *(id for id in beside if is_order_visible(effects, channel, id))}
+
+    def _unordered(self, channels: Collection[str], id: str, mechanism: str) -> LedgerEntry:
+        is_stated = self._guarantees.stated.is_unordered(channels)
         reason = "a sender's row may overtake its earlier ones"
         line = assume_line_text("unordered", sorted(channels))
-        return LedgerEntry("channel", id, mechanism, basis, reason, line=line, otherwise=otherwise)
+        basis: ledger.Basis = "stated" if is_stated else "asked"
+        return LedgerEntry("channel", id, mechanism, basis, reason, line=line)
 
     def _lossy(self, id: str, mechanism: str, reason: str) -> LedgerEntry:
-        entry = lossy_guess(id, mechanism, reason)
-        return replace(entry, basis="stated") if id in self.repeated.stated else entry
+        basis: ledger.Basis = "stated" if id in self._guarantees.stated.lossy_channels else "asked"
+        line = assume_line_text("lossy", [id])
+        return LedgerEntry("channel", id, mechanism, basis, reason, line=line)
 
     def _is_repeated_until_answered(self, channel: str) -> bool:
         """Return whether a channel stays lossy until the author has answered a question on it."""
@@ -361,7 +344,7 @@ class ChannelChoices:
         else:
             yield LedgerEntry("channel", id, mechanism, reason="each row takes effect once")
 
-    def _client_order_guesses(self) -> Iterator[LedgerEntry]:
+    def _reordered_channels(self) -> Iterator[LedgerEntry]:
         """Yield the entries of logs and commits at which a sender's rows may change places.
 
         One log or commit keeps the order in which one node gives it rows.  So this concerns only
@@ -388,11 +371,13 @@ class ChannelChoices:
                 for arrival in pair
             }
             for id in sorted(swapped.intersection(loose)):
-                yield self._unordered(swapped, id, carrier.carried_as, "fifo=True" * is_log)
+                yield self._unordered(swapped, id, carrier.carried_as)
 
     def _keeps_order(self, carrier: Insertion, channel: str) -> bool:
         senders = {send.unit.role for send in self._effects.producers[channel]} - {carrier.role}
-        return carrier.shards == 1 and channel in carrier.entries and senders.isdisjoint(self._logs)
+        is_one_voice = any(one.deduplicates_entries for one in self._carriers.get(channel, ()))
+        has_one_sender = is_one_voice or senders.isdisjoint(self._logs)
+        return carrier.shards == 1 and channel in carrier.entries and has_one_sender
 
     def _depend_on_order(self, first: Arrival, second: Arrival) -> bool:
         effects = self._effects

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role
-from bloomish.analysis.coordination.intent.intent_guesses import undeduplicated_copy_warnings
+from bloomish.analysis.coordination.intent.broken_lines import undeduplicated_copy_warnings
 from bloomish.analysis.coordination.plan.coordination_plan import Price
 from bloomish.analysis.coordination.plan.mechanism import Mechanism, PlanFindings
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt

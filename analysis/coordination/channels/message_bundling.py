@@ -53,6 +53,8 @@ REPLY_RECEIVER = f"{OUTPUT_DEDUP_MODULE}:ReplyReceiver"
 LOG_TO_LOG_DEDUP_MODULE = "bloomish.programs.log.gate"
 PARTIAL_DEDUP_MODULE = "bloomish.programs.log.sieve"
 BACKLOG = "bloomish.programs.log.backlog"
+SOFT_STATE = "bloomish.programs.log.soft_state"
+SOFT_SPEAKER = f"{SOFT_STATE}:Speaker"
 TO_A_COORDINATOR = f"{PARTIAL_DEDUP_MODULE}:StampingForEach", f"{PARTIAL_DEDUP_MODULE}:SievingEar"
 """The modules that carry transactions.  They have no limit, because no transaction may be lost."""
 MODULES = {
@@ -64,7 +66,7 @@ MODULES = {
     (False, False): (f"{BACKLOG}:Limited", f"{BACKLOG}:NotingEar"),
 }
 """The modules at both ends of a send, by its `is_from_all_replicas` and `is_to_a_log`."""
-STAMPING = {MODULES[False, True][0], MODULES[False, False][0], TO_A_COORDINATOR[0]}
+STAMPING = {MODULES[False, True][0], MODULES[False, False][0], TO_A_COORDINATOR[0], SOFT_SPEAKER}
 """The modules that stamp rows with the slot of their command."""
 
 
@@ -129,6 +131,7 @@ def deduplicate_replicated_send(
         is_from_all_replicas=replicated_send.is_from_all_replicas,
         is_to_a_log=replicated_send.is_to_a_log,
         is_reply=replicated_send.is_reply,
+        may_differ=replicated_send.may_differ,
     )
     channels = {
         system.units_of_rule(sender_role, rule)[0].head: why
@@ -163,10 +166,14 @@ def _deduplicate_send(
     is_from_all_replicas: bool = False,
     is_to_a_log: bool = False,
     is_reply: bool = False,
+    may_differ: bool = False,
 ) -> CompiledCluster:
     path = _send_path(before, sender_role, listener)
     sending, taking = MODULES[is_from_all_replicas, is_to_a_log]
-    if is_reply and not is_to_a_log:
+    if may_differ and not is_to_a_log:
+        sending = SOFT_SPEAKER
+        taking = f"{SOFT_STATE}:{'FirstReplyReceiver' if is_reply else 'FirstSpeaker'}"
+    elif is_reply and not is_to_a_log:
         taking = f"{BACKLOG}:StampedReplyReceiver"
     sender_roles = {} if is_from_all_replicas else {"speaker": sender_role}
     deployed = embed_module(

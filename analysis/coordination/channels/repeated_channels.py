@@ -13,7 +13,7 @@ from bloomish.analysis.coordination.facts.effect_properties import (
     is_spent,
 )
 from bloomish.analysis.coordination.facts.effects import Effect, Effects
-from bloomish.analysis.coordination.intent.lossy_guess import (
+from bloomish.analysis.coordination.facts.repeated_rows import (
     is_each_copy_needed,
     may_lose,
     may_lose_in_turn,
@@ -45,7 +45,8 @@ class RepeatedChannels:
         while overtaking := [id for id in self.plain if self._may_overtake_a_kept_row(id)]:
             self.plain = self._proved([id for id in self.plain if id not in overtaking])
         self.stated = {id for id in self.channels if id in stated and id not in kept}
-        self.guessed = self._guessed([id for id in free if id not in self.plain])
+        self.asked = self._worth_asking([id for id in free if id not in self.plain])
+        """The channels that are lossy until the author has said whether they may be."""
         self.doubts = [
             send
             for id in undecided
@@ -57,10 +58,10 @@ class RepeatedChannels:
 
     @property
     def all(self) -> set[str]:
-        return {*self.plain, *self.stated, *self.guessed}
+        return {*self.plain, *self.stated, *self.asked}
 
     def repeats(self, send: Effect) -> bool:
-        """Return whether a later row makes up for each row of a rule, if the guess holds."""
+        """Return whether a later row may make up for each row of a rule."""
         effects = self._effects
         return (
             send.head.id in self.all
@@ -93,7 +94,7 @@ class RepeatedChannels:
             if any(arrival.role in receivers for arrival in effects.receivers[other])
         )
 
-    def _guessed(self, candidates: list[str]) -> set[str]:
+    def _worth_asking(self, candidates: list[str]) -> set[str]:
         effects = self._effects
         lossy = {*candidates}
         while needed := {
@@ -107,13 +108,17 @@ class RepeatedChannels:
         return lossy
 
     def _may_lose(self, send: Effect) -> bool:
-        """Return whether a rule's rows may be lost.  FIFO would send a standing one only once."""
+        """Return whether a rule's rows may be lost.
+
+        FIFO sends each row of a standing rule once.  That needs no question if once is enough.
+        """
         effects = self._effects
-        return may_lose(effects, send) or (
-            not send.events
-            and self._may_need_its_copies(send)
-            and not is_each_copy_needed(effects, send)
-        )
+        if send.events or send.head.lattices:
+            return may_lose(effects, send) or (not send.events and self._needs_repeating(send))
+        return self._needs_repeating(send)
+
+    def _needs_repeating(self, send: Effect) -> bool:
+        return self._may_need_its_copies(send) and not is_each_copy_needed(self._effects, send)
 
     def _may_need_its_copies(self, send: Effect) -> bool:
         """Return whether a receiver may count a standing row, ignore it at first, or forget it."""

@@ -1,6 +1,6 @@
 """The rules of a finished plan whose rows may be held back: see `retry_suppression.py`.
 
-The rule "held" or the guess that a row may be lost says which rows these are.  This module finds
+The rule "held" or an `idempotent` line says which rows these are.  This module finds
 their rules in the coordinated program.
 """
 
@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from bloomish.analysis.coordination.channels.channel_rules import may_be_held
 from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.facts.effect_properties import is_reply
-from bloomish.analysis.coordination.intent.lossy_guess import may_lose_in_turn, stamped_places
+from bloomish.analysis.coordination.facts.repeated_rows import may_lose_in_turn, stamped_places
 from bloomish.analysis.coordination.order.command_submission import delivered_collection_name
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.dependency_graph_queries import (
@@ -53,7 +53,7 @@ class Retry:
     channel: str = ""
     """The channel on which the user's rule sends."""
     is_proved: bool = False
-    """Whether the rule "held" allows this, and not only a guess."""
+    """Whether the rule "held" allows this, without a line."""
 
 
 def find_retries(attempt: PlanAttempt) -> list[Retry]:

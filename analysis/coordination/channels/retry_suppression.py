@@ -20,7 +20,6 @@ from dataclasses import astuple, replace
 from typing import Any
 
 from bloomish import ir
-from bloomish.analysis.coordination.channels.channel_choices import lossy_guess
 from bloomish.analysis.coordination.channels.delivery_mechanism import Delivery
 from bloomish.analysis.coordination.channels.retry_rules import (
     RelayedChannel,
@@ -40,7 +39,8 @@ from bloomish.analysis.coordination.editing.template_instantiation import (
     insert_rules,
     instantiate_template,
 )
-from bloomish.analysis.coordination.plan.ledger import LedgerEntry
+from bloomish.analysis.coordination.intent.declared_intent import assume_line_text
+from bloomish.analysis.coordination.plan.ledger import Basis, LedgerEntry
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt, analyse_deployment
 from bloomish.analysis.coordination.templates import retries as templates
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
@@ -89,7 +89,12 @@ def _ledger_entries(attempt: PlanAttempt, held: Sequence[Retry]) -> Iterator[Led
         if all(retry.is_proved for retry in held if retry.channel == channel):
             yield LedgerEntry("channel", channel, mechanism, "proved", HELD, rule="held")
         else:
-            yield lossy_guess(channel, mechanism, HELD)
+            stated = attempt.channel_guarantees.stated
+            kind = "lossy" if channel in stated.lossy_channels else "idempotent"
+            is_stated = channel in stated.lossy_channels | stated.idempotent_channels
+            basis: Basis = "stated" if is_stated else "asked"
+            line = assume_line_text(kind, [channel])
+            yield LedgerEntry("channel", channel, mechanism, basis, HELD, line=line)
 
 
 def _allows_loss(entry: LedgerEntry) -> bool:

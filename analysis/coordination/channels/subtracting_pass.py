@@ -1,7 +1,6 @@
 """The last steps of a plan: its further queues, the guarantees of its channels, and its ledger."""
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from bloomish.analysis.coordination.channels.channel_choices import ChannelChoices
 from bloomish.analysis.coordination.channels.reliable_delivery import with_guarantees
@@ -12,16 +11,18 @@ from bloomish.analysis.coordination.commit.vote_entries import (
     vote_entries,
 )
 from bloomish.analysis.coordination.intent import questions
+from bloomish.analysis.coordination.intent.delivery_questions import about_delivery
+from bloomish.analysis.coordination.intent.lost_updates import about_lost_updates
 from bloomish.analysis.coordination.intent.whole_messages import messages_split_by
 from bloomish.analysis.coordination.order.mechanism import Queue
 from bloomish.analysis.coordination.order.order_selection import with_serial_queues
 from bloomish.analysis.coordination.order.queue_choices import QueueChoices
-from bloomish.analysis.coordination.plan.ledger import LedgerEntry, Question
+from bloomish.analysis.coordination.plan.ledger import LedgerEntry
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 
 
 def subtract(attempt: PlanAttempt) -> PlanAttempt:
-    """Give each channel and each arrival all that no rule, line or guess lets it do without.
+    """Give each channel and each arrival all that no rule or line lets it do without.
 
     A plan that is refused stays as it is, because a queue or a FIFO channel could hide the reason.
     """
@@ -33,15 +34,10 @@ def subtract(attempt: PlanAttempt) -> PlanAttempt:
     entries = [*channels.entries(), *queues.entries(), *vote_entries(attempt)]
     entries += (*final_output_entries(attempt), *deleted_result_entries(attempt))
     findings = [*queues.questions, *_findings(attempt, channels, entries)]
-    entries += (finding for finding in findings if isinstance(finding, LedgerEntry))
-    attempt.ledger = entries
-    attempt.questions = [finding for finding in findings if isinstance(finding, Question)]
+    attempt.ledger, attempt.questions = entries, []
+    attempt.note(findings)
     attempt = with_bounded_retries(with_guarantees(attempt))
-    receivers = attempt.channel_guarantees.effects.receivers
-    attempt.ledger = [
-        replace(entry, role=receivers[entry.subject][0].role) if entry.basis == "guessed" else entry
-        for entry in attempt.ledger
-    ]
+    attempt.note(about_delivery(attempt, channels.doubts))
     return attempt
 
 
@@ -67,4 +63,5 @@ def _findings(
     for message in messages_split_by(attempt.channel_guarantees, attempt.insertions):
         yield from message.questions()
     yield from questions.about_key_conflicts(effects)
+    yield from about_lost_updates(attempt.channel_guarantees)
     yield from questions.about_standing_rules(channels.doubts)

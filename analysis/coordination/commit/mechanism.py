@@ -10,7 +10,7 @@ from bloomish.analysis.coordination.commit.torn_transactions import (
     torn_transactions,
 )
 from bloomish.analysis.coordination.facts.message_cost_estimates import count_rows_per_operation
-from bloomish.analysis.coordination.intent.intent_guesses import (
+from bloomish.analysis.coordination.intent.broken_lines import (
     split_transaction_refusals,
     voting_copy_warnings,
 )

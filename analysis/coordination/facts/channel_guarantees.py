@@ -23,6 +23,7 @@ from bloomish.analysis.coordination.facts.replica_output_analysis import (
     ReplicatedSend,
     dedup_reasons_by_channel,
     dedup_reasons_by_rule,
+    depends_on_soft_state,
     has_the_same_senders,
     is_only_shown,
     may_duplicate_change_table,
@@ -70,13 +71,6 @@ class ChannelGuarantees:
         """For the label of each inserted channel: the user's channels whose rows it carries."""
         self._copies: dict[frozenset[tuple[str, frozenset[str]]], ReplicationAnalysis] = {}
 
-    def with_own_timers(self, roles: Collection[str]) -> ChannelGuarantees:
-        """Return the guarantees without the guess that the timers of these roles decide copies."""
-        kept = self.stored_plan | StoredPlan(own_timers=frozenset(roles))
-        changed = ChannelGuarantees(self.system, kept, self._is_explored, self._verdicts)
-        changed.carried = self.carried
-        return changed
-
     @cached_property
     def effects(self) -> Effects:
         return Effects(self.system)
@@ -95,22 +89,28 @@ class ChannelGuarantees:
         """Return which tables are copies, if the roles other than `at` have these logs."""
         others = {role: frozenset(logs[role]) for role in logs if role != at}
         if (key := frozenset(others.items())) not in self._copies:
+            paths = MessagePaths(self.system, others)
+            for role in others:
+                paths.soft_tables |= self.replication_analysis(others, role).soft_tables(role)
             self._copies[key] = ReplicationAnalysis(
-                MessagePaths(self.system, others),
+                paths,
                 self.stated,
-                self.stored_plan.own_timers,
                 self._calm_tables,
+                self._behind_a_stored_log,
             )
         return self._copies[key]
 
     @cached_property
+    def _behind_a_stored_log(self) -> set[str]:
+        nodes, stored = self.system.nodes, self.stored_plan
+        commands = (id for id in nodes if row_label(nodes[id].collection) in stored.commands)
+        reached = self.system.downstream_collections(commands)
+        return {id for id in reached if nodes[id].role in stored.logs}
+
+    @cached_property
     def _calm_tables(self) -> set[str]:
         """The tables that lead only to proved or accepted verdicts, and are in no stored log."""
-        system, stored = self.system, self.stored_plan
-        commands = (
-            id for id, node in system.nodes.items() if row_label(node.collection) in stored.commands
-        )
-        logged = system.downstream_collections(commands)
+        system = self.system
 
         def is_proved(table: str) -> bool:
             behind = system.downstream_collections([table]) & self._verdicts.keys()
@@ -120,7 +120,7 @@ class ChannelGuarantees:
         return {
             id
             for id, node in system.nodes.items()
-            if node.persisted and not (id in logged and node.role in stored.logs) and is_proved(id)
+            if node.persisted and id not in self._behind_a_stored_log and is_proved(id)
         }
 
     def original_channels(self, system: AnalysisGraph, entries: Iterable[str]) -> list[str]:
@@ -147,6 +147,8 @@ class ChannelGuarantees:
         order that a node has made must be kept.  A client's own order is not kept, because that
         would take a round trip for each of its ticks.
         """
+        if entry in self.repeated.stated:
+            return None
         ways = self.replication_analysis(logs, role).ways
         kept = [send for send in self.effects.producers[entry] if not self.repeated.repeats(send)]
         causes = (self.effects.causes(send) for send in kept if send.unit.role != role)
@@ -160,7 +162,7 @@ class ChannelGuarantees:
                 continue
             upstream = [cause for cause in _preceding_visits(ways, visit) if cause.role != role]
             if any(_chooses_write_order(ways, cause) for cause in upstream):
-                return "fifo"
+                return "once" if self.stated.is_unordered([entry]) else "fifo"
             if any(cause.causes for cause in upstream):
                 guarantee = "once"
         return guarantee
@@ -220,8 +222,9 @@ class ChannelGuarantees:
                 for (listener, is_to_a_log), visits in groups.items():
                     if rules := dedup_reasons_by_rule(ways, visits):
                         is_reply = all(visit.is_reply for visit in visits)
+                        differ = any(depends_on_soft_state(ways, one) for one in visits)
                         yield ReplicatedSend(
-                            speaker, listener, rules, is_in_unison, is_to_a_log, is_reply
+                            speaker, listener, rules, is_in_unison, is_to_a_log, is_reply, differ
                         )
 
     def duplicated_channels(self, role: str, logs: Logs, channels: Collection[str]) -> list[str]:

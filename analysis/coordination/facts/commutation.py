@@ -16,12 +16,9 @@ from bloomish.ir.walk import mentions, variables_of
 
 
 def order_dependencies(
-    effects: Effects, first: Arrival, second: Arrival, with_ties: bool = True
+    effects: Effects, first: Arrival, second: Arrival
 ) -> Iterator[tuple[str, Effect]]:
-    """Yield each effect that may depend on the order of two rows, with the table that causes it.
-
-    In a *tie*, two different rows have one version, or one id.
-    """
+    """Yield each effect that may depend on the order of two rows, with the table that causes it."""
     for arrival, other in dict.fromkeys(((first, second), (second, first))):
         for effect in arrival.effects:
             tables = {*effect.reads, *[effect.head.id] * effect.is_write} & other.written
@@ -32,9 +29,9 @@ def order_dependencies(
                     for write in (*one.writes, *one.followers)
                     if write.head.id == table
                 ]
-                if effect.head.id == table and _commute(effects, writes, with_ties):
+                if effect.head.id == table and _commute(effects, writes):
                     continue
-                if arrival is other and _tells_copies(effects, table, effect, arrival, with_ties):
+                if arrival is other and _tells_copies(effects, table, effect, arrival):
                     continue
                 yield table, effect
         yield from _onlookers(effects, arrival, other)
@@ -69,20 +66,17 @@ def _needed_in_full(effects: Effects, effect: Effect) -> set[str]:
     return {id for source in sources for id in effects.below(source)}
 
 
-def _tells_copies(
-    effects: Effects, table: str, effect: Effect, arrival: Arrival, with_ties: bool
-) -> bool:
+def _tells_copies(effects: Effects, table: str, effect: Effect, arrival: Arrival) -> bool:
     """Return whether a table of known ids only tells copies of one row from each other."""
     guards = [atom for atom in effect.atoms if atom.collection == table]
     if not (guards and all(atom.negated for atom in guards) and grows(effects, table)):
         return False
-    return is_spent(arrival, effect) and (
-        not with_ties
-        or all(effect.trigger and keeps_all_columns(effects, effect, one.args) for one in guards)
+    return is_spent(arrival, effect) and all(
+        effect.trigger and keeps_all_columns(effects, effect, one.args) for one in guards
     )
 
 
-def _commute(effects: Effects, writes: Sequence[Effect], with_ties: bool) -> bool:
+def _commute(effects: Effects, writes: Sequence[Effect]) -> bool:
     """Return whether some writes leave the same rows in their table, in any order."""
     table = writes[0].head
     blind = [write for write in writes if table.id not in write.reads]
@@ -97,7 +91,7 @@ def _commute(effects: Effects, writes: Sequence[Effect], with_ties: bool) -> boo
         return grows(effects, table.id)
     if firsts and {first.events for first in firsts} != {update.events for update in updates}:
         return False  # an update that comes first finds no row
-    extremes = {_kept_extremes(update, with_ties) for update in updates}
+    extremes = {_kept_extremes(update) for update in updates}
     return all(any(_begins_like(first, update) for update in updates) for first in firsts) and (
         all(map(_is_increment, updates)) or (len(extremes) == 1 and all(extremes))
     )
@@ -136,7 +130,7 @@ def _is_increment(update: Effect) -> bool:
     return not is_tested and all(map(is_sum, update.head.plain_value_columns))
 
 
-def _kept_extremes(update: Effect, with_ties: bool) -> tuple[tuple[int, str], ...]:
+def _kept_extremes(update: Effect) -> tuple[tuple[int, str], ...]:
     """Return the columns of which an update keeps the greatest, the least, or the union.
 
     It merges each value, or it happens only for a newer version.  Otherwise there are none.
@@ -148,7 +142,7 @@ def _kept_extremes(update: Effect, with_ties: bool) -> tuple[tuple[int, str], ..
         merges = tuple((place, _merge_of(update.args[place], olds[place])) for place in places)
         return merges if all(how for _, how in merges) else ()
     changed = [place for place in places if not is_left_as_it_is(update, place)]
-    if tests[1:] or (with_ties and changed[1:]):
+    if tests[1:] or changed[1:]:
         return ()
     choices = (
         (place, _merge_of(ir.When(tests[0], new, olds[place]), olds[place]))

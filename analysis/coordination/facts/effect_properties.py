@@ -387,7 +387,7 @@ def _changes_value(effects: Effects, arrival: Arrival, arg: ir.HeadArg) -> bool:
 def counts(effects: Effects, arrival: Arrival, write: Effect) -> bool:
     """Return whether each copy of a row may compute a new value from the last one.
 
-    Only a guess may rely on a no.
+    A no may lead to a question, but must drop no mechanism.
     """
     computed = (
         part

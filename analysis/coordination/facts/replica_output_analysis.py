@@ -24,6 +24,8 @@ class ReplicatedSend:
     is_to_a_log: bool
     is_reply: bool
     """Whether each of these rows returns to the node that has asked for it."""
+    may_differ: bool
+    """Whether some of these rows depend on soft state."""
 
 
 def messages_from_replicas(message_paths: MessagePaths, role: str) -> list[Visit]:
@@ -40,7 +42,18 @@ def messages_from_all_replicas(message_paths: MessagePaths, role: str) -> list[V
     """
     replica_messages = messages_from_replicas(message_paths, role)
     apart = {visit.arrival for visit in replica_messages if any(map(misses_replicas, visit.causes))}
-    return [visit for visit in replica_messages if visit.arrival not in apart]
+    # All rows for one receiver share one order, and so one mechanism.
+    soft = {visit.role for visit in replica_messages if depends_on_soft_state(message_paths, visit)}
+    return [one for one in replica_messages if one.arrival not in apart and one.role not in soft]
+
+
+def depends_on_soft_state(message_paths: MessagePaths, message: Visit) -> bool:
+    """Return whether the rule of a message reads a table that stands beside its role's log."""
+    return any(
+        touch.unit is message.sender and touch.table in message_paths.soft_tables
+        for cause in message.causes
+        for touch in cause.touches
+    )
 
 
 def misses_replicas(command: Visit) -> bool:
@@ -119,6 +132,8 @@ def why_duplicates_harm(message_paths: MessagePaths, first: Visit) -> str:
 
     A copy does no harm only if it adds the same rows again, to tables that nothing else changes.
     """
+    if depends_on_soft_state(message_paths, first):
+        return "it depends on soft state, so each replica may send other rows"
     for visit in _visit_and_consequences(first):
         if why := _why_it_writes_again(message_paths, visit):
             return why

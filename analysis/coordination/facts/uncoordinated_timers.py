@@ -28,8 +28,8 @@ class Rivalry:
     """How several nodes decide one table, each by its own timer."""
 
     why: str
-    why_varies: str
-    """Why each node is guessed to decide only for itself, or "" if the nodes should agree."""
+    may_agree: bool
+    """False if each node speaks for itself, or decides from what only that node has."""
     messages: tuple[Visit, ...]
     """The messages that carry the decision to other roles."""
 
@@ -76,16 +76,12 @@ def find_table_rivalry(
         if not _arrives(system, id)
         for rule_node in system.producers[id]
     ]
-    why_varies = ""
-    if all(message.is_signed and not _shared_writes(message) for message in messages):
-        why_varies = "the receivers keep the rows of each sender apart"
-    elif varying := sorted(id for id in sources - {table} if stated.declared_kind(id) == "varies"):
-        why_varies = f"it reads {varying[0]}, which is stated to vary"
-    elif any(_asks_for_its_address(system, rule_node) for rule_node in rules):
-        why_varies = "the decision depends on `here`"
-    elif not feeding and any(mentions(rule_node.rule, ir.Random) for rule_node in rules):
-        why_varies = "each node draws its own values"
-    return Rivalry(why, why_varies and f"{why}, but {why_varies}", messages)
+    is_own = (
+        all(message.is_signed and not _shared_writes(message) for message in messages)
+        or any(stated.declared_kind(id) == "varies" for id in sources - {table})
+        or any(_asks_for_its_address(system, rule_node) for rule_node in rules)
+    )
+    return Rivalry(why, not is_own, messages)
 
 
 def _is_a_firing(system: AnalysisGraph, visit: Visit) -> bool:

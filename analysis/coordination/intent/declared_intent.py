@@ -27,7 +27,8 @@ class DeclaredIntent:
         """Each collection whose change decides a vote, after the role that votes."""
         self.optional: set[tuple[str, str]] = set()
         """Likewise for those that a part need not change."""
-        self.lossy_channels: set[str] = set()
+        self.lossy_channels = system.lossy_channels
+        self.idempotent_channels: set[str] = set()
         self.forgetful_tables: set[str] = set()
         self._unordered: list[set[str]] = []
         ends: dict[str, str] = {}
@@ -49,8 +50,8 @@ class DeclaredIntent:
                     for _, id in sorted(self.deciding & self.optional):
                         text = f'{id} is stated to be both "decides" and "optional"'
                         raise _contradiction_error(line, text)
-                elif line.kind == "lossy":
-                    self.lossy_channels.update(ids)
+                elif line.kind == "idempotent":
+                    self.idempotent_channels.update(ids)
                 elif line.kind == "forgets":
                     self.forgetful_tables.update(ids)
                 elif line.kind == "unordered":
@@ -106,3 +107,10 @@ def source_name_of(program: ir.Program, collection: ir.Collection) -> str:
     if owner is None or owner == program.classes[-1] or "." in collection.name:
         return collection.name
     return f"{owner.source.rpartition(':')[2].rpartition('.')[2]}.{collection.name}"
+
+
+def source_names(system: AnalysisGraph, role: str, ids: Iterable[str]) -> list[str]:
+    """Return how the class of a role names some collections."""
+    program = system.program(role)
+    declared = {system.collection_id(role, one.name): one for one in program.collections}
+    return [source_name_of(program, declared[id]) for id in ids]

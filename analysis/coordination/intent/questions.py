@@ -1,7 +1,6 @@
 """The questions of a plan: what may go wrong although each channel and queue keeps its promise."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
 
 from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.facts.effect_properties import (
@@ -11,8 +10,8 @@ from bloomish.analysis.coordination.facts.effect_properties import (
 )
 from bloomish.analysis.coordination.facts.effects import Effect, Effects
 from bloomish.analysis.coordination.facts.message_keys import MessageKeys
+from bloomish.analysis.coordination.facts.repeated_rows import stoppers
 from bloomish.analysis.coordination.intent.declared_intent import assume_line_text
-from bloomish.analysis.coordination.intent.lossy_guess import stoppers
 from bloomish.analysis.coordination.intent.routes import Race, races
 from bloomish.analysis.coordination.order.queue_rules import is_confluent
 from bloomish.analysis.coordination.plan import ledger
@@ -20,11 +19,11 @@ from bloomish.analysis.coordination.plan.ledger import LedgerEntry, Question
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 
 Finding = Question | LedgerEntry
-"""A question, or the entry for the line or the guess that answers it."""
+"""A question, or the entry for the line that answers it."""
 
 
 def about_routes(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Iterator[Finding]:
-    """Ask about two routes that decide a table.  If they only decide what is shown, guess."""
+    """Ask about two routes whose order decides what a table holds, or what a rule sees of it."""
     guarantees = attempt.channel_guarantees
     effects = guarantees.effects
     verdicts = {verdict.collection: verdict.word for verdict in attempt.result.report.verdicts}
@@ -35,32 +34,35 @@ def about_routes(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Iterat
     awaited = ledger.subjects_with(entries, ledger.WAIT)
     found = races(effects, plain, logged_arrivals_by_role(attempt.insertions))
     worst: dict[tuple[str, ...], Race] = {}
-    for race in sorted(found, key=lambda race: (not race.changes_a_table, race.hops)):
+    for race in sorted(found, key=lambda race: race.hops):
         worst.setdefault(tuple(race.channels), race)
+    asked: list[Race] = []
     for channels, race in worst.items():
         if {*channels} <= parts | unordered | awaited:
             continue
         if is_confluent(effects.system, channels, verdicts):
             continue
         line = assume_line_text("unordered", race.channels)
-        is_stated = guarantees.stated.is_unordered(channels)
-        if race.changes_a_table and not is_stated:
-            yield _route_question(race, line)
-            continue
-        reason = f"rows from {race.origin} may overtake each other on different routes"
-        for id in channels:
-            entry = LedgerEntry("channel", id, mechanisms[id], "guessed", reason, line=line)
-            yield replace(entry, basis="stated") if is_stated else entry
+        if guarantees.stated.is_unordered(channels):
+            reason = f"rows from {race.origin} may overtake each other on different routes"
+            for id in channels:
+                yield LedgerEntry("channel", id, mechanisms[id], "stated", reason, line=line)
+        else:
+            asked.append(race)
+    for race in asked:  # a line for several channels also answers for some of them
+        if not any({*race.channels} < {*other.channels} for other in asked):
+            yield _route_question(race, assume_line_text("unordered", race.channels))
 
 
 def _route_question(race: Race, line: str) -> Question:
+    unit = race.effect.unit
     way = f"through different nodes of {race.pool}" if race.pool else "on different routes"
     text = (
         f"rows of {' and '.join(race.channels)} come from {race.origin} {way}, so they may "
         f"overtake each other at {race.table}"
     )
     fix = f"let the key choose the node of {race.pool}" if race.pool else "send both on one route"
-    return Question("two routes", text, race.effect.unit.rule.span, fix, (line,))
+    return Question("two routes", text, unit.rule.span, fix, (line,), unit.role)
 
 
 def about_buffers(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Iterator[Finding]:
@@ -101,7 +103,8 @@ def about_buffers(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Itera
             yield LedgerEntry("table", table, "in memory", "stated", text, line=line)
         else:
             fix = f"declare {name} with `durable=True`"
-            yield Question("buffer", text, effects.nodes[table].collection.span, fix, (line,))
+            node = effects.nodes[table]
+            yield Question("buffer", text, node.collection.span, fix, (line,), node.role)
 
 
 def _empties(effects: Effects, send: Effect, table: str) -> bool:
@@ -155,4 +158,4 @@ def about_standing_rules(doubts: Iterable[Effect]) -> Iterator[Question]:
         text = f"this rule repeats the rows of {channel}, and each copy may have an effect"
         fix = f"to send each row once, declare {channel} with `fifo=True`"
         lines = (assume_line_text("lossy", [channel]),)
-        yield Question("standing rule", text, send.unit.rule.span, fix, lines)
+        yield Question("standing rule", text, send.unit.rule.span, fix, lines, send.unit.role)

@@ -1,25 +1,23 @@
 """Which tables are copies, and which arrivals must therefore share a log.
 
-A table may have copies if one input row can write one key at two nodes.  Whether these nodes must
-agree is the author's intent.  Without a line, the guess is yes, except in these cases:
+A table may have copies if one input row can write one key at two nodes, or if each node decides it
+by its own timer: see `uncoordinated_timers.py`.  Whether these nodes must agree is the author's
+intent.  It follows from the rules in three cases:
 
-- The order of the writes changes nothing, and the table gives no unsigned answer.
-- All writes to a key pass one node, the *lead*.  The others can then follow its order.  But a whole
-  roster still counts as copies if its nodes answer a client as one, or if their own clocks would
-  make them differ.
-- The author reconciles the nodes: each stores its own rows first, and peers merge them, or keep the
-  greater one.
+- Each row that can change the table goes to all nodes of its role, and no timer, clock, `here` or
+  chance feeds the table.  It has copies.
+- All writes to a key pass one node, the *lead*, and go on to only some nodes.  These follow the
+  lead's order, so both answers give the same plan.
 - `check` proves that the table and all that depends on it need no coordination, and no invariant
   reads the table.
 
-A table may also have copies if each node decides it by its own timer: see
-`uncoordinated_timers.py`.
+In any other case the plan asks: see `copy_questions.py`.
 """
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cache
-from itertools import combinations, combinations_with_replacement
+from itertools import combinations
 from typing import Literal as OneOf
 
 from bloomish import ir
@@ -28,18 +26,15 @@ from bloomish.analysis.coordination.facts.message_paths.path_tracing import Mess
 from bloomish.analysis.coordination.facts.message_paths.symbolic_terms import RowTerm
 from bloomish.analysis.coordination.facts.uncoordinated_timers import Rivalry, find_table_rivalry
 from bloomish.analysis.coordination.intent.declared_intent import DeclaredIntent
-from bloomish.analysis.dependency_graph_queries import RuleNode
+from bloomish.analysis.dependency_graph_queries import SOURCES, RuleNode
 from bloomish.checks.ephemeral_collections import is_volatile
-from bloomish.ir.walk import conjuncts, variables_of
+from bloomish.ir.walk import mentions
 
 RouteHop = tuple[str, RowTerm]
 """A node on the way of a row: its role, and its address as a function of a table's key."""
 Write = tuple[Visit, TableAccess]
 REPLICAS = ("replicas", "replicas and shards")
 """The layouts that need a log."""
-RECONCILED = "your own rules reconcile the nodes"
-CALM = "`check` proves that it needs no coordination"
-ACCEPTED = "you accept the races that it leads to"
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,20 +60,22 @@ class TableReplication:
     can_follow: bool
     """Whether the lead's order makes copies equal.  Copies at a whole roster still get a log, which
     can restore a lost disk."""
-    guess: OneOf["copies", "varies"]
-    reason: str
     stated: str
+    inferred: OneOf["copies", "varies", ""]
+    """What follows from the rules, or "" if only the author can say it."""
     rivalry: Rivalry | None = None
-    """How several nodes decide the table by their own timers, if nothing else makes it copies."""
+    """How several nodes decide the table by their own timers."""
+    is_in_stored_log: bool = False
 
     @property
-    def has_guessed_rivals(self) -> bool:
-        """Whether only the timers, and no line of the author, say that the nodes should agree."""
-        return self.rivalry is not None and not (self.stated or self.rivalry.why_varies)
+    def is_open(self) -> bool:
+        return not (self.stated or self.inferred)
 
     @property
     def has_copies(self) -> bool:
-        return (self.stated or self.guess) == "copies"
+        """While the question is open, the table varies, unless a store has it behind a log."""
+        kind = self.stated or self.inferred
+        return kind == "copies" if kind else self.is_in_stored_log
 
     @property
     def needs_log(self) -> bool:
@@ -88,22 +85,22 @@ class TableReplication:
 class ReplicationAnalysis:
     """Answers for each table whether its nodes must agree on one order.
 
-    At the roles `own_timers`, no table is guessed to have copies only because timers decide it.
-    A table in `calm` is guessed to vary, unless an invariant reads it or timers compete for it.
+    The tables `calm` lead only to proved or accepted verdicts.  A store has the tables `stored`
+    behind a log.
     """
 
     def __init__(
         self,
         message_paths: MessagePaths,
         stated: DeclaredIntent,
-        own_timers: Collection[str] = (),
         calm: Collection[str] = (),
+        stored: Collection[str] = (),
     ) -> None:
         self._calm = calm
         self.ways = message_paths
         self.system = message_paths.system
         self.stated = stated
-        self._own_timers = own_timers
+        self._stored = stored
         invariants = (id for id, node in self.system.nodes.items() if node.kind == "invariant")
         self._watched = {
             table for id in invariants for table in message_paths.known.tables_behind(id)
@@ -148,6 +145,23 @@ class ReplicationAnalysis:
                     if candidate not in tables and self.stated.declared_kind(candidate) != "varies"
                 )
         return frozenset(arrivals)
+
+    def soft_tables(self, role: str) -> frozenset[str]:
+        """Return the tables without copies that stay beside a role's log: no command writes them.
+
+        A table that no line calls `varies` counts only while its question is open.
+        """
+        logged = self.logged(role)
+        own = (id for id in self.ways.touches if logged and self.system.nodes[id].role == role)
+        return frozenset(
+            id
+            for id in own
+            if self.stated.declared_kind(id) == "varies"
+            or (id in self.tables and self.tables[id].is_open)
+            if id not in self._stored
+            for writers in [{visit.arrival for visit, one in self.ways.touches[id] if one.writes}]
+            if writers and logged.isdisjoint(writers)
+        )
 
     def varying_tables_deciding_copies(self, role: str) -> Iterator[tuple[str, RuleNode]]:
         """Yield each table that is stated to vary, with a rule by which it decides about copies.
@@ -217,7 +231,8 @@ class ReplicationAnalysis:
 
     def _depends_on_order(self, table: str) -> bool:
         touches = [touch for _, touch in self.ways.touches[table]]
-        only_merges = all(touch.how == "merge" for touch in touches) and table not in self._timed
+        kinds = {touch.how for touch in touches}
+        only_merges = kinds <= {"merge", "signed answer"} and table not in self._timed
         # Even a merge can be rejected, if it causes a key conflict in a view of the table.
         is_stated = self.stated.declared_kind(table) == "copies"
         return any(touch.writes for touch in touches) and (is_stated or not only_merges)
@@ -235,38 +250,39 @@ class ReplicationAnalysis:
             and not any(visit.at.kind == "every" for visit, _ in shared)
             and not self._is_timed(writes)
         )
-        is_timed = self._is_timed(writes) and any(
-            visit.at.kind == "every" and not visit.is_repeated for visit, _ in shared
-        )
-        why_not = "no row reaches two nodes" if not shared else ""
-        why_not = why_not or ("" if is_timed else self._why_no_copies(id, shared, lead))
-        reason = why_not or spread
-        rivalry = None
-        if why_not and why_not != RECONCILED:
-            rivalry = find_table_rivalry(self.ways, self.stated, id)
-        if rivalry:
-            reason = rivalry.why_varies or rivalry.why
-            why_not = reason if role in self._own_timers else rivalry.why_varies
-        elif not why_not and self._is_calm(id):
-            behind = self.system.downstream_collections([id])
-            reason = why_not = CALM if behind.isdisjoint(self.system.accepting_lines) else ACCEPTED
+        rivalry = find_table_rivalry(self.ways, self.stated, id)
+        inferred: OneOf["copies", "varies", ""] = ""
+        if not (rivalry and rivalry.may_agree):
+            if not shared or can_follow or (id in self._calm and id not in self._watched):
+                inferred = "varies"
+            elif self._is_fed_alike(id):
+                inferred = "copies"
+        stated = self.stated.declared_kind(id)
+        led_by = lead.role if lead else ""
         return TableReplication(
-            id,
-            role,
-            spread,
-            lead.role if lead else "",
-            can_follow,
-            "varies" if why_not else "copies",
-            reason,
-            self.stated.declared_kind(id),
-            rivalry,
+            id, role, spread, led_by, can_follow, stated, inferred, rivalry, id in self._stored
         )
 
-    def _is_calm(self, table: str) -> bool:
-        if table not in self._calm or table in self._watched:
-            return False
-        rivalry = find_table_rivalry(self.ways, self.stated, table)
-        return rivalry is None or bool(rivalry.why_varies)
+    def _is_fed_alike(self, table: str) -> bool:
+        """Return whether all nodes get each row that can change a table, and treat it alike."""
+        nodes = self.system.nodes
+        sources = {
+            *self.system.upstream_collections([table], lambda id: nodes[id].kind not in SOURCES)
+        }
+        arrivals = {id for id in sources if nodes[id].kind in SOURCES}
+        rules = (unit.rule for id in sources - arrivals for unit in self.system.producers[id])
+        visits = self.ways.visits_at_role(nodes[table].role, arrivals)
+        # A log for the table would also take the rows whose writes it decides.
+        visits += (visit for visit, touch in self.ways.touches[table] if touch.how == "decide")
+        return (
+            table not in self._timed
+            and not any(mentions(rule, ir.Here) for rule in rules)
+            and all(self.stated.declared_kind(id) != "varies" for id in sources)
+            and all(_reaches_all_nodes(one) and not self.starts_at_a_timer(one) for one in visits)
+        )
+
+    def starts_at_a_timer(self, visit: Visit) -> bool:
+        return self.system.nodes[visit.path_from_input[0].arrival].kind == "periodic"
 
     def _is_timed(self, writes: Sequence[Write]) -> bool:
         """Return whether a timer, the clock or chance decides some of these writes."""
@@ -274,39 +290,6 @@ class ReplicationAnalysis:
             self.system.nodes[visit.arrival].kind == "periodic" or touch.table in self._timed
             for visit, touch in writes
         )
-
-    def _why_no_copies(self, id: str, shared: Sequence[Write], lead: Visit | None) -> str:
-        """Return why a table that one row writes at two nodes is guessed to vary, or ""."""
-        if not self._is_contested(id, shared):
-            return "the nodes only merge what they share, or each answers for itself"
-        if id not in self._watched and self._is_reconciled(shared):
-            return RECONCILED
-        if lead is not None and not self._is_client(lead, shared):
-            first = "the log" if self.ways.is_logged(lead) else "one node"
-            return f"all writes to a key pass {first} of {lead.role}, whose order is kept"
-        return ""
-
-    def _is_contested(self, id: str, shared: Sequence[Write]) -> bool:
-        """Return whether it can show that two nodes took the same rows in different orders."""
-        visits = {visit for visit, _ in shared}
-        touches = [
-            touch
-            for visit, touch in self.ways.touches[id]
-            if visit in visits
-            or visit.at.is_multi_valued
-            or (touch.how == "decide" and id in self._watched)
-        ]
-        answers = any(touch.how == "answer" for _, touch in self.ways.touches[id])
-        pairs = combinations_with_replacement(touches, 2)
-        return answers or any(first.conflicts_with(second) for first, second in pairs)
-
-    def _is_client(self, lead: Visit, shared: Sequence[Write]) -> bool:
-        """Return whether a lead makes no order of its own, and gets unsigned answers from all."""
-        answers = (
-            effect for visit, _ in shared for effect in visit.effects if effect.role == lead.role
-        )
-        is_bare = not lead.causes and not any(access.how == "replace" for access in lead.touches)
-        return is_bare and any(not visit.is_signed for visit in answers)
 
     def _leader_visit(self, writes: Sequence[Write]) -> Visit | None:
         """Return a visit at the node that all writes to one key pass, on paths that never cross."""
@@ -349,54 +332,9 @@ class ReplicationAnalysis:
             route = [*route, ((visit.role, at), visit)] if is_fixed else []
         return route
 
-    def _is_reconciled(self, shared: Sequence[Write]) -> bool:
-        """Return whether peers get a table's rows from each other, and keep the best of them."""
-        from_peers = list[Write]()
-        first = list[Write]()
-        for visit, touch in shared:
-            earlier = (
-                earlier_visit
-                for earlier_visit in visit.predecessors()
-                if earlier_visit.role == visit.role
-            )
-            is_passed_on = any(
-                access.table == touch.table
-                for earlier_visit in earlier
-                for access in earlier_visit.touches
-            )
-            (from_peers if is_passed_on else first).append((visit, touch))
-        if any(visit.at.is_multi_valued for visit, _ in first):
-            return False
-        kinds = {_kind_of_write(touch) for _, touch in from_peers}
-        return kinds in ({"merge"}, {"better"}, {"better", "missing"})
 
-
-def _kind_of_write(touch: TableAccess) -> str:
-    """Return whether a write merges, replaces a worse row, adds a missing one, or is "blind"."""
-    rule_node = touch.unit
-    if touch.how == "merge":
-        return "merge"
-    if touch.how == "replace" and _compares_with_the_old_row(rule_node):
-        return "better"
-    is_missing = touch.how != "delete" and any(
-        body_atom.node == rule_node.head for body_atom in rule_node.negatives
-    )
-    return "missing" if is_missing else "blind"
-
-
-def _compares_with_the_old_row(rule_node: RuleNode) -> bool:
-    """Return whether a rule replaces a row only by a greater one, or only by a smaller one."""
-    read = (body_atom.atom for body_atom in rule_node.positives if body_atom.node == rule_node.head)
-    new = {name for argument in rule_node.rule.args for name in variables_of(argument)}
-    old = {name for atom in read for name in variables_of(atom)} - new
-    for condition in rule_node.conditions:
-        for test in conjuncts(condition.test):
-            if isinstance(test, ir.Binary) and test.op in ("<", ">", "<=", ">="):
-                left, right = variables_of(test.left), variables_of(test.right)
-                if (
-                    left
-                    and right
-                    and any(a <= old and b <= new for a, b in ((left, right), (right, left)))
-                ):
-                    return True
-    return False
+def _reaches_all_nodes(visit: Visit) -> bool:
+    """Return whether a row goes to a whole roster.  With `node != here`, it misses one node."""
+    sender = visit.sender
+    tests = sender.conditions if sender and sender.role == visit.role else ()
+    return visit.at.kind == "every" and not any(mentions(test, ir.Here) for test in tests)

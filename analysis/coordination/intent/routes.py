@@ -2,7 +2,7 @@
 
 A shop tells a ledger of an order, and asks a bank, which tells the ledger of the payment.  Each hop
 keeps its order, but the payment may still come first.  No mechanism prevents that, so the plan asks
-if a table depends on it.  A pool of relays is two routes, unless the key chooses the relay,
+if a rule depends on it.  A pool of relays is two routes, unless the key chooses the relay,
 and each row uses the table only at its own key.
 
 Replies that return to their common origin have no order.  They raise a question only if they answer
@@ -63,7 +63,6 @@ class Race(NamedTuple):
     effect: Effect
     pool: str
     """The role of whose nodes the rows may pass different ones, if the routes are equal else."""
-    changes_a_table: bool
     hops: int
 
     @property
@@ -160,9 +159,7 @@ def _races_between(
         )
         pool = next(pools, "") if is_one_way else ""
         if pool or not is_one_way:
-            without_ties = order_dependencies(effects, first, second, with_ties=False)
-            is_lasting = _changes_a_table(effects, effect) and (table, effect) in without_ties
-            yield Race(origin, first, second, table, effect, pool, is_lasting, len(one + other))
+            yield Race(origin, first, second, table, effect, pool, len(one + other))
 
 
 def _races_of_replies(
@@ -188,7 +185,7 @@ def _races_of_replies(
         first, second = one[-1].arrival, other[-1].arrival
         for mine, theirs in product(first.writes, second.writes):
             if mine.head is theirs.head and _last_one_wins(one[-1], mine, other[-1], theirs):
-                yield Race(origin, first, second, mine.head.id, mine, "", True, len(one + other))
+                yield Race(origin, first, second, mine.head.id, mine, "", len(one + other))
 
 
 def _awaits(effects: Effects, request: Effect, reply: Hop) -> bool:
@@ -271,14 +268,6 @@ def _is_broadcast(effects: Effects, send: Effect) -> bool:
     return any(effects.system.sizes.get(roster.role, 1) > 1 for roster in rosters) and not any(
         isinstance(test, ir.Binary) and test.op == "==" for test in tests_of(used)
     )
-
-
-def _changes_a_table(effects: Effects, effect: Effect) -> bool:
-    """Return whether an order decides a table, and not only which row a key conflict rejects."""
-    if effect.is_write and not effect.reads:
-        return not all(write.adds for write in effects.producers[effect.head.id])
-    later = effects.reached_by(effect.head.id) if effect.is_send else []
-    return effect.is_write or any(arrival.written for arrival in later)
 
 
 # ---------------------------------------------------------------------- pools

@@ -2,8 +2,8 @@
 
 One row, or one firing, may cause several rows for one node.  Without coordination they share a
 tick.  They take turns if two of them may *meet*: one tick would then lose an update, or reject both
-rows.  They stay whole if the receiver's rules need them together.  The plan is then made again, as
-if their channels had `fifo=True`.
+rows.  Otherwise they stay whole, unless turns cannot show.  The plan is then made again, as if
+their channels had `fifo=True`.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -27,13 +27,12 @@ from bloomish.analysis.coordination.facts.effects import Arrival, Effect, Effect
 from bloomish.analysis.coordination.facts.message_keys import MessageKeys
 from bloomish.analysis.coordination.facts.message_paths.effects_at_node import TableAccess, Visit
 from bloomish.analysis.coordination.facts.message_paths.symbolic_terms import are_mutually_exclusive
-from bloomish.analysis.coordination.intent.declared_intent import assume_line_text
-from bloomish.analysis.coordination.intent.intent_guesses import source_names
-from bloomish.analysis.coordination.intent.lossy_guess import may_lose
+from bloomish.analysis.coordination.facts.repeated_rows import may_lose
+from bloomish.analysis.coordination.intent.declared_intent import assume_line_text, source_names
 from bloomish.analysis.coordination.intent.transaction_detection import may_raise
 from bloomish.analysis.coordination.order.queue_rules import obstacles_to_row_by_row
-from bloomish.analysis.coordination.plan.coordination_plan import Answer, Guess, Insertion
-from bloomish.analysis.coordination.plan.ledger import Question
+from bloomish.analysis.coordination.plan.coordination_plan import Insertion
+from bloomish.analysis.coordination.plan.ledger import Answer, Question
 from bloomish.analysis.dependency_graph_queries import RuleNode
 from bloomish.ir.walk import variables_of
 
@@ -46,6 +45,8 @@ class SplitMessage:
     role: str
     channels: tuple[str, ...]
     has_log: bool
+    passed: tuple[str, ...] = ()
+    """The channels on which the rows have come through relays."""
 
     @property
     def _effects(self) -> Effects:
@@ -68,40 +69,58 @@ class SplitMessage:
         return {row_label(arrival.node.collection) for arrival in self._arrivals}
 
     def should_be_whole(self) -> bool:
-        # `fifo=True` would change what a standing rule or a lattice column means.
-        can_be_fifo = all(send.events and not send.head.lattices for send in self._sends)
         is_wanted = self._rules_for_all_rows(with_sums=True) or self._is_one_ordered_change()
-        return bool(can_be_fifo and is_wanted and not self._rows_meet())
+        return bool(self._can_be_fifo() and is_wanted and not self._rows_meet())
 
     def questions(self) -> Iterator[Question]:
-        """Ask about each rule that needs all rows at once."""
+        """Ask about each rule that needs all rows at once, or else whether turns are fine."""
         names = " and ".join(self.channels)
         fix = f"to take them in one tick, declare {names} with `fifo=True`"
-        for unit, verb in self._rules_for_all_rows(with_sums=False).items():
+        rules = self._rules_for_all_rows(with_sums=False)
+        for unit, verb in rules.items():
             text = f"this rule {verb} rows of {names} that are sent together, but they take turns"
             advice = ". Two of them may use one key, so send one row for each key"
             yield Question("one tick", text, unit.rule.span, fix + advice * self._rows_meet())
+        if not rules:
+            yield from self._about_turns()
 
-    def guess(self) -> Guess | None:
-        """Return the guess that turns are fine, unless a rule, a line or a question settles it."""
+    def would_differ_in_turns(self) -> bool:
+        """Return whether turns may show, although one tick could take the rows."""
         repeated = self.guarantees.repeated.all
-        sends = [send for send in self._sends if send.events and send.head.id not in repeated]
-        if not sends or self._is_stated_apart() or any(self.questions()) or self._rows_meet():
-            return None
+        if not self._single_sends or self._is_stated_apart() or self._rows_meet():
+            return False
         obstacles = obstacles_to_row_by_row(self._effects, self._arrivals, repeated, frozenset())
-        if not (any(obstacles) and self._order_matters()):
-            return None
-        system, sender = self.guarantees.system, sends[0].unit
-        names = source_names(system, self.role, self.channels)
-        return Guess(
-            self.role,
-            system.program(self.role).name,
-            f"may the rows of one message of {' and '.join(names)} take turns?",
-            f"{sender.role} sends several of them at once",
-            Answer(assume_line_text("apart", names), "other rows may come between them"),
-            Answer("fifo=True", "on these channels: the rows take effect in one tick"),
-            is_only_printed=True,
-        )
+        return any(obstacles) and self._order_matters()
+
+    @property
+    def _single_sends(self) -> list[Effect]:
+        repeated = self.guarantees.repeated.all
+        return [send for send in self._sends if send.events and send.head.id not in repeated]
+
+    def is_kept_whole(self) -> bool:
+        """Return whether a new plan tries one tick.  A stored plan needs it only if it should."""
+        # A timer's retries could no longer be held back.
+        repeats = any(map(self.guarantees.repeated.repeats, self._sends))
+        is_possible = self._can_be_fifo() and not repeats
+        return self.should_be_whole() or (is_possible and self.would_differ_in_turns())
+
+    def _can_be_fifo(self) -> bool:
+        """Return False for a standing rule or a lattice column, whose meaning FIFO changes."""
+        return all(send.events and not send.head.lattices for send in self._sends)
+
+    def _about_turns(self) -> Iterator[Question]:
+        if self.would_differ_in_turns():
+            system = self.guarantees.system
+            names = source_names(system, self.role, self.channels)
+            yield Question.between(
+                "one tick",
+                f"may the rows of {' and '.join(names)} that this rule sends at once take turns?",
+                self._single_sends[0].unit.rule.span,
+                self.role,
+                system.program(self.role),
+                Answer(assume_line_text("apart", names), "other rows may come between them"),
+                Answer("fifo=True", "on these channels. The rows take effect in one tick"),
+            )
 
     # ------------------------------------------------------------------ reasons for one tick
 
@@ -121,7 +140,17 @@ class SplitMessage:
             found.setdefault(delete.unit, f"replaces {delete.head.id} by")
         for effect in filter(self._looks_at_other_rows, self._taken):
             found.setdefault(effect.unit, "tests all")
+        for onward in self._relayed():
+            found |= onward._rules_for_all_rows(with_sums)
         return found
+
+    def _relayed(self) -> Iterator[SplitMessage]:
+        """Yield what the rows become at the next nodes, if a rule passes each of them on."""
+        passed = (*self.passed, *self.channels)
+        for send in self._taken:
+            if send.is_send and send.head.id not in passed and _relays_rows(self._effects, send):
+                for to in self._effects.receivers[send.head.id]:
+                    yield SplitMessage(self.guarantees, to.role, (to.id,), False, passed)
 
     def _looks_at_other_rows(self, effect: Effect) -> bool:
         """Return whether one row of a message can block the effect of its other rows.
@@ -298,8 +327,23 @@ def _siblings(
                 yield one, other
 
 
-def _sends_several_rows(effects: Effects, send: Effect) -> bool:
+def _relays_rows(effects: Effects, send: Effect, passed: Collection[str] = ()) -> bool:
+    """Return whether a rule passes on each row of a message that has several, to one node."""
+    if not send.trigger or send.unit.aggregates or send.head.id in passed:
+        return False
+    channel = send.trigger.collection
+    is_one_receiver = not bound_by(channel, send.args[0])
+    return is_one_receiver and any(
+        _sends_several_rows(effects, first, (*passed, send.head.id))
+        for first in effects.producers[channel]
+        if first.is_send and not may_lose(effects, first)  # a retry repeats single rows
+    )
+
+
+def _sends_several_rows(effects: Effects, send: Effect, passed: Collection[str] = ()) -> bool:
     """Return whether a rule may send several rows to one node, for one row or one firing."""
+    if _relays_rows(effects, send, passed):
+        return True
     sent = {name for arg in send.args[1:] for name in variables_of(arg)}
     items = (item for one in send.body if isinstance(one, ir.Each) for item in one.items)
     return any(sent & variables_of(item) for item in items) or any(

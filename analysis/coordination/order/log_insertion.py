@@ -98,6 +98,7 @@ from bloomish.analysis.coordination.order.refusal_reasons import (
 from bloomish.analysis.coordination.order.shard_key import ShardKey, find_shard_key
 from bloomish.analysis.coordination.order.sharding_analysis import sharding_obstacle
 from bloomish.analysis.coordination.order.sibling_order import sibling_order, with_sibling_order
+from bloomish.analysis.coordination.order.soft_state import arrivals_of_soft_reads
 from bloomish.analysis.coordination.plan.coordination_plan import (
     InsertionRefusal,
     InsertionResult,
@@ -116,6 +117,7 @@ from bloomish.notation.printer_layout import INSERTED
 
 NO_KEY = ShardKey((), ())
 AFTER_WAIT = "it needs an order among the results of a waiting rule, which no log or queue can take"
+READS_COPIES = "its rules read copies, and soft state beside them"
 ONE_QUEUE = "it shares tables with rows whose order matters, and a node has one queue"
 
 
@@ -268,6 +270,8 @@ class _LogInserter:
         reasons = {entry: self._why_ordered(entry) for entry in cut.entries}
         queued = self.options.queued.get(role, ())
         reasons |= self._queued_entries(cut.entries, queued)
+        if role not in self.options.logs and self.options.wants_log(role, cut.entries):
+            reasons = dict.fromkeys(arrivals_of_soft_reads(system, role), READS_COPIES) | reasons
         if any(map(self._is_result_of_a_wait, reasons)):
             refusals = (InsertionRefusal(one.id, one.rule, one.span, AFTER_WAIT) for one in points)
             return self.result_with_refusals(refusals), {}

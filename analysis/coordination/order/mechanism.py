@@ -3,19 +3,16 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from bloomish.analysis.coordination.intent.intent_guesses import (
+from bloomish.analysis.coordination.intent.broken_lines import (
     copies_in_two_roles,
     copies_that_miss_commands,
     copies_without_rows,
-    guesses_about_tables,
     same_tick_warnings,
     split_decisions,
     varying_table_refusals,
 )
-from bloomish.analysis.coordination.intent.whole_messages import (
-    messages_split_by,
-    piling_message_warnings,
-)
+from bloomish.analysis.coordination.intent.copy_questions import about_copies, unproved_copies
+from bloomish.analysis.coordination.intent.whole_messages import piling_message_warnings
 from bloomish.analysis.coordination.order.command_submission import FOR_SOME
 from bloomish.analysis.coordination.plan import ledger
 from bloomish.analysis.coordination.plan.coordination_plan import Detail, Price
@@ -120,13 +117,11 @@ class Queue(Order):
 
     @classmethod
     def check(cls, attempt: PlanAttempt, findings: PlanFindings) -> None:
-        """Warn of rules that lack their order, and say what becomes of a message's rows."""
+        """Warn of rules that lack their order, and of messages that pile up."""
         findings.broken_guarantees += same_tick_warnings(
             attempt.interfering_points, attempt.request.option
         )
         guarantees = attempt.channel_guarantees
-        split = messages_split_by(guarantees, attempt.insertions)
-        findings.guesses += filter(None, (message.guess() for message in split))
         findings.warnings += piling_message_warnings(guarantees, attempt.request.kept.whole)
 
 
@@ -208,14 +203,37 @@ class Consensus(Log):
 
     @classmethod
     def check(cls, attempt: PlanAttempt, findings: PlanFindings) -> None:
-        """Say which tables are guessed to be copies, and where copies may still differ."""
+        """Ask which tables are copies, and say where copies may still differ."""
         guarantees = attempt.channel_guarantees
         orders = attempt.insertions_of(Order)
         if not attempt.request.option:
-            findings.guesses += guesses_about_tables(guarantees, orders)
+            attempt.note(about_copies(guarantees, orders))
         findings.refusals += varying_table_refusals(guarantees, orders)
         findings.broken_guarantees += copies_without_rows(guarantees, orders)
         for log in attempt.insertions_of(Consensus):
             findings.broken_guarantees += copies_that_miss_commands(guarantees, log.role, log.apart)
+        logs = attempt.insertions_of(Consensus)
+        findings.broken_guarantees += unproved_copies(attempt, logs)
         findings.broken_guarantees += split_decisions(guarantees, orders)
-        findings.warnings += copies_in_two_roles(guarantees, orders)
+        findings.broken_guarantees += copies_in_two_roles(guarantees, orders)
+
+
+@dataclass(frozen=True, kw_only=True)
+class SoftReads(Mechanism):
+    """The `rules` of a role with a log also read the `tables`, which stay outside that log."""
+
+    mechanism = "soft state"
+    default_reason = "reads both copies and soft state"
+
+    tables: tuple[str, ...]
+
+    @property
+    def what(self) -> str:
+        return f"the log leaves out {', '.join(self.tables)}, and a reply has one replica's view"
+
+    @property
+    def is_for_races(self) -> bool:
+        return False
+
+    def own_price(self) -> Price:
+        return Price(0, "none beside those of the log", 0, "nothing")

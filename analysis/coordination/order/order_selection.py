@@ -18,8 +18,6 @@ from bloomish.analysis.coordination.editing.program_editing import row_label
 from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.facts.message_paths.effects_at_node import Visit
 from bloomish.analysis.coordination.facts.message_paths.path_tracing import Logs
-from bloomish.analysis.coordination.intent.intent_guesses import rivals_by_role
-from bloomish.analysis.coordination.intent.transaction_detection import TransactionAnalysis
 from bloomish.analysis.coordination.order.agreed_time_and_random import rules_needing_agreed_values
 from bloomish.analysis.coordination.order.insertion_draft import (
     LogOptions,
@@ -37,6 +35,7 @@ from bloomish.analysis.coordination.order.log_placement import minimum_cut
 from bloomish.analysis.coordination.order.mechanism import Consensus, Queue
 from bloomish.analysis.coordination.order.queue_choices import QueueChoices
 from bloomish.analysis.coordination.order.queue_rules import Obstacle
+from bloomish.analysis.coordination.order.soft_state import points_of_unlogged_copies
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult
 from bloomish.analysis.coordination.plan.plan_in_progress import (
     PlanAttempt,
@@ -57,7 +56,13 @@ def points_needing_order(attempt: PlanAttempt) -> list[Point]:
     if attempt.request.option:
         is_forced = Consensus.is_forced(attempt) or Queue.is_forced(attempt)
         return attempt.open_points if is_forced else []
-    unflagged = (*attempt.interfering_points, *attempt.deduplication_points)
+    flagged = {*map(role_and_rule_of, attempt.open_points)}
+    copies = points_of_unlogged_copies(attempt)
+    unflagged = (
+        *attempt.interfering_points,
+        *attempt.deduplication_points,
+        *(point for point in copies if role_and_rule_of(point) not in flagged),
+    )
     points = [
         *attempt.open_points,
         *(point for point in unflagged if role_and_rule_of(point) not in attempt.given_up),
@@ -104,17 +109,8 @@ def with_orders(attempt: PlanAttempt) -> PlanAttempt:
         return attempt
     later = _clocks_settled_at_sender(attempt, points)
     points = [point for point in points if point not in later]
-    ordered = attempt.copy()
-    ordered.take(_orders_for(attempt, points), points)
-    racing = {*map(role_and_rule_of, ordered.result.report.races.unguarded)}
-    guarantees = attempt.channel_guarantees
-    if racing & (ordered.given_up - attempt.given_up) and (
-        rivals := rivals_by_role(guarantees).keys() - guarantees.stored_plan.own_timers
-    ):
-        # A guess must not refuse a program.  So these nodes get queues, and the plan warns.
-        attempt.transactions = TransactionAnalysis(guarantees.with_own_timers(rivals))
-        return attempt
-    return ordered
+    attempt.take(_orders_for(attempt, points), points)
+    return attempt
 
 
 def _orders_for(attempt: PlanAttempt, points: Sequence[Point]) -> InsertionResult:
@@ -279,7 +275,10 @@ def _planned_logs(options: LogOptions, entries: Mapping[str, Sequence[str]]) -> 
         role for role in entries if role not in logs and options.wants_log(role, entries[role])
     ]:
         role = min(wanting, key=lambda name: guarantees.message_depth(name, entries[name]))
-        logs[role] = options.copies(role).logged(role).union(entries[role])
+        copies = options.copies(role)
+        soft = (copies.ways.touches[table] for table in copies.soft_tables(role))
+        beside = {visit.arrival for touches in soft for visit, touch in touches if touch.writes}
+        logs[role] = copies.logged(role).union({*entries[role]} - beside)
         options = replace(options, logs={**options.logs, **logs})
     return logs
 
@@ -287,7 +286,12 @@ def _planned_logs(options: LogOptions, entries: Mapping[str, Sequence[str]]) -> 
 def _add_log_of(draft: OrderDraft, role: str, points: Sequence[Point]) -> None:
     """Give one role its log.  The rules that use tables which vary get an order of their own."""
     beside = set() if draft.options.is_forced else _rules_outside_log(draft.options, role)
-    logged = [point for point in points if point.role != role or point.rule not in beside]
+
+    def is_beside(point: Point) -> bool:
+        _, goals = group_points_by_role(draft.inference, [point]).get(role, ((), ()))
+        return bool(goals) and all(goal.rule.name in beside for goal in goals)
+
+    logged = [point for point in points if not is_beside(point)]
     add_log(draft, role, logged or points, beside)
     if logged and (others := [point for point in points if point not in logged]):
         add_order(draft, role, others, {point.rule for point in logged})
@@ -300,8 +304,11 @@ def _rules_outside_log(options: LogOptions, role: str) -> set[str]:
     says = copies.stated.declared_kind
     visits = [visit for visit in copies.ways.visits if visit.role == role]
     behind = {rule for visit in visits if visit.arrival in logged for rule in visit.rules}
+    soft = copies.soft_tables(role)
     varying = [
-        visit for visit in visits if any(says(touch.table) == "varies" for touch in visit.touches)
+        visit
+        for visit in visits
+        if any(says(touch.table) == "varies" or touch.table in soft for touch in visit.touches)
     ]
 
     def sharing_a_table(visit: Visit) -> Iterator[Visit]:

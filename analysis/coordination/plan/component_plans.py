@@ -119,7 +119,7 @@ def _shared_needs(parts: Sequence[Coordinated]) -> list[set[str]]:
 
     A refused plan shares nothing, and so spares the others.
     """
-    guessed = {
+    undeclared = {
         seal.role
         for part in parts
         for seal in part.plan.insertions
@@ -134,8 +134,8 @@ def _shared_needs(parts: Sequence[Coordinated]) -> list[set[str]]:
         for one in part.plan.insertions:
             if one.has_log:
                 yield f"log of {one.role}"
-            # A seal is not guessed at a role that has an order, because its input may never end.
-            if isinstance(one, (Order, Seal)) and one.role in guessed:
+            # A role with an order gets no seal without a line, because its input may never end.
+            if isinstance(one, (Order, Seal)) and one.role in undeclared:
                 yield f"order or seal at {one.role}"
 
     return [{*needs(part)} if part.runs else set() for part in parts]

@@ -52,8 +52,8 @@ class Coordinated(Displayed):
 
     @property
     def strict_status(self) -> int:
-        """The exit status of `coordinate --strict`: also 1 if a guess drops a mechanism."""
-        return self.status or int(bool(self.plan.dropping_guesses))
+        """The exit status of `coordinate --strict`: also 1 if the plan has a warning."""
+        return self.status or int(bool(self.plan.warnings))
 
     @property
     def not_proved(self) -> tuple[Unproved, ...]:

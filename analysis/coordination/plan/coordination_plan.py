@@ -180,35 +180,6 @@ class Insertion:
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
-    """A line that the author can write, and what the plan then does."""
-
-    line: str
-    price: str
-
-
-@dataclass(frozen=True, slots=True)
-class Guess:
-    """A question that the rules leave open.  The plan is that of the answer `taken`."""
-
-    role: str
-    program: str
-    """The class into which the line belongs."""
-    question: str
-    why: str
-    taken: Answer
-    other: Answer
-    is_only_printed: bool = False
-    """Whether the guess only says what the plan does anyway.  No audit or judge may rely on it."""
-
-    @property
-    def drops_a_mechanism(self) -> bool:
-        """Whether the other answer would add a log."""
-        adding = ('assume("copies"', 'assume("finite"')
-        return not (self.is_only_printed or self.taken.line.startswith(adding))
-
-
-@dataclass(frozen=True, slots=True)
 class InsertionRefusal:
     """A point of order for which nothing is inserted, and the reason.
 
@@ -265,7 +236,6 @@ class CoordinationPlan:
     missing."""
     needless: bool = False
     """Always False: no order is inserted into a target that `check` proves."""
-    guesses: tuple[Guess, ...] = ()
     warnings: tuple[str, ...] = ()
     """The guarantees that the plan cannot give, and those that cost more than one may expect."""
     breaks_a_guarantee: bool = False
@@ -275,23 +245,20 @@ class CoordinationPlan:
     ledger: tuple[LedgerEntry, ...] = ()
     """What each channel, arrival and vote has got, and why it has no more."""
     questions: tuple[Question, ...] = ()
-    """What no mechanism can answer.  A question gives the status 1, but stops no run."""
+    """What only the author can answer.  A question gives the status 1."""
     broken_guarantees: tuple[str, ...] = ()
     """Those `warnings` that are about guarantees, and not about costs."""
 
     @property
-    def guessed_lines(self) -> tuple[tuple[str, str], ...]:
-        """Each line that the author has not written, but the plan follows, after its role."""
-        relied_on = (guess for guess in self.guesses if not guess.is_only_printed)
-        asked = ((one.role, one.answers[0].line) for one in self.questions if one.answers)
-        return (*((guess.role, guess.taken.line) for guess in relied_on), *asked)
+    def unwritten_lines(self) -> tuple[tuple[str, str], ...]:
+        """Each line on which the plan relies although it is not written, after its role.
 
-    @property
-    def dropping_guesses(self) -> list[str]:
-        """The guessed lines without which the plan would have a further mechanism."""
-        lines = [entry.line for entry in self.ledger if entry.basis == "guessed"]
-        lines += (guess.taken.line for guess in self.guesses if guess.drops_a_mechanism)
-        return [*dict.fromkeys(lines)]
+        Such a line is inferred, or is the first answer to an open question.
+        """
+        return (
+            *dict.fromkeys((one.role, one.line) for one in self.ledger if one.basis == "inferred"),
+            *((one.role, one.answers[0].line) for one in self.questions if one.answers),
+        )
 
     def __repr__(self) -> str:
         """Return a line for each insertion, refusal and warning."""

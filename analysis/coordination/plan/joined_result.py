@@ -33,7 +33,6 @@ def joined_result(
         refusals=tuple(one for plan in plans for one in plan.refusals),
         proposals=tuple(one for plan in plans for one in plan.proposals),
         not_proved=tuple(one for plan in plans for one in plan.not_proved),
-        guesses=tuple(one for plan in plans for one in plan.guesses),
         warnings=tuple(dict.fromkeys(one for plan in plans for one in plan.warnings)),
         breaks_a_guarantee=any(plan.breaks_a_guarantee for plan in plans),
         broken_guarantees=tuple(one for plan in plans for one in plan.broken_guarantees),

@@ -8,8 +8,9 @@ from bloomish import ir
 from bloomish.ir.errors import location_text
 
 Topic = OneOf["channel", "arrival", "vote", "table"]
-Basis = OneOf["full", "proved", "stated", "guessed", "exception"]
-"""Why an entry has less than the full plan.  It is "full" if nothing is dropped."""
+Basis = OneOf["full", "proved", "inferred", "stated", "asked", "exception"]
+"""Why an entry has less than the full plan.  It is "full" if nothing is dropped, and "asked" while
+a question is open."""
 DropRule = OneOf[
     "", "row by row", "confluent", "for ever", "until acknowledged", "any order", "held"
 ]
@@ -61,12 +62,12 @@ class LedgerEntry:
     reason: str = ""
     """What the author can rely on, or what may happen, in words."""
     role: str = ""
-    """The role that takes an arrival, that votes, or whose class would have a guessed line."""
+    """The role that takes an arrival, that votes, or whose class would have the line."""
     rule: DropRule = ""
     """The rule that has proved the drop."""
     exception: Exemption = ""
     line: str = ""
-    """The `assume` line that is stated or guessed."""
+    """The `assume` line that is stated, inferred or asked for."""
     otherwise: str = ""
     """What the author writes to get the full guarantee, if anything does that."""
 
@@ -91,6 +92,7 @@ class Answer:
 QuestionKind = OneOf[
     "copies",
     "lossy",
+    "idempotent",
     "unordered",
     "end",
     "two routes",

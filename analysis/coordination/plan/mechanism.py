@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import ClassVar, Self
 
-from bloomish.analysis.coordination.plan.coordination_plan import Guess, Insertion, InsertionRefusal
+from bloomish.analysis.coordination.plan.coordination_plan import Insertion, InsertionRefusal
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 
 
@@ -12,7 +12,6 @@ class PlanFindings:
     """What a finished plan must tell its reader.  The check of each mechanism adds to it."""
 
     refusals: list[InsertionRefusal]
-    guesses: list[Guess] = field(default_factory=list)
     broken_guarantees: list[str] = field(default_factory=list)
     """The warnings that give the plan the status 1."""
     warnings: list[str] = field(default_factory=list)

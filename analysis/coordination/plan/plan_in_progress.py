@@ -1,6 +1,6 @@
 """A plan while it is made: what is inserted so far, and which points of order are still open."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bloomish.analysis.check_result import Point, Report
@@ -110,8 +110,8 @@ class PlanAttempt:
     @classmethod
     def begin(cls, start: AnalysedDeployment, request: PlanRequest) -> PlanAttempt:
         """Return an attempt that has inserted nothing yet."""
-        guessing = () if request.option else start.report.verdicts
-        verdicts = {verdict.collection: verdict.word for verdict in guessing}
+        judged = () if request.option else start.report.verdicts
+        verdicts = {verdict.collection: verdict.word for verdict in judged}
         is_explored = request.log != "paxos"
         system = start.inference.system
         if request.kept.whole:  # if the prover saw that, stated copies would lose their log
@@ -210,6 +210,12 @@ class PlanAttempt:
             if unit.head not in self.transactions.transaction_channels.channels
             if unit.role not in self.transactions.transaction_channels.roles
         ]
+
+    def note(self, findings: Iterable[Question | LedgerEntry]) -> None:
+        """Add questions, and entries of the ledger."""
+        found = [*findings]
+        self.questions = [*self.questions, *(one for one in found if isinstance(one, Question))]
+        self.ledger = [*self.ledger, *(one for one in found if isinstance(one, LedgerEntry))]
 
     def refuse_point(self, point: Point, why: str) -> None:
         """Insert nothing for a point.  Of several reasons, the plan gives the first."""

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
+from bloomish.analysis.shipped_programs import is_in_shared_state
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json, to_json
 
@@ -84,7 +85,9 @@ def deployment_digest(deployment: ir.Deployment) -> str:
             modules=(),
         )
         promises = [rule.span.protocols for rule in program.rules if not rule.origin]
-        parts += [to_json((replace(role, program=bare), program.intents), spans=False), promises]
+        # Plan files of programs that extend the shared state must stay valid if it gains a line.
+        lines = tuple(one for one in program.intents if not is_in_shared_state(one.span.file))
+        parts += [to_json((replace(role, program=bare), lines), spans=False), promises]
     return blake2b(json.dumps(parts).encode(), digest_size=16).hexdigest()
 
 

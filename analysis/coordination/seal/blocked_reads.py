@@ -156,6 +156,15 @@ class Wait:
         is_fed = any(end.inputs for stream in self._streams() for end in stream.ends)
         return is_fed and not (self.undeclared_inputs or self.endless_inputs)
 
+    @property
+    def has_declared_rows(self) -> bool:
+        """The same, for the inputs other than those that bring the rule's event."""
+        asking = {node.id for node in self._inputs_before(self.events)}
+        ends = (end for stream in self._streams() for end in stream.ends)
+        feeding = {id for end in ends for id in end.inputs} - asking
+        is_open = any(one.id in feeding for one in (*self.undeclared_inputs, *self.endless_inputs))
+        return bool(feeding) and not is_open
+
     def _streams(self) -> Iterator[Stream]:
         """Yield the streams of the rule, and those behind them.  The survey may have others."""
         queue = [*self.question.streams]

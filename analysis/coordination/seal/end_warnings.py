@@ -1,12 +1,14 @@
 """Warnings about events that wait for a declared end, or that cannot wait for it."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from bloomish.analysis.coordination.facts.effect_properties import is_idempotent, merges, only_shows
 from bloomish.analysis.coordination.facts.effects import Effect
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt, unflagged_point
 from bloomish.analysis.coordination.seal.blocked_reads import Wait, wait_of
 from bloomish.analysis.coordination.seal.undeclared_ends import AwaitedEnd
+from bloomish.analysis.points_of_order import PointKind
 from bloomish.ir.walk import variables_of
 
 
@@ -43,14 +45,23 @@ def unused_end_warnings(attempt: PlanAttempt, sealed: Sequence[AwaitedEnd]) -> I
     """Yield a warning for each rule that takes its event in turn, although its rows are to end."""
     inference = attempt.start.inference
     ordered = {one.role for one in attempt.insertions if one.has_log or one.has_queue}
-    for point in attempt.start.report.unguarded:
-        if point.role in ordered and all(end.rule != point.rule for end in sealed):
+    flagged = [point for point in attempt.start.report.unguarded if point.role in ordered]
+    # A later point may hide the rule that asks for all rows.
+    hidden = [
+        replace(unflagged_point("", unit, ""), kind=PointKind.LATCH.value)
+        for unit in inference.system.units
+        if unit.role in ordered and (unit.aggregates or unit.negatives)
+    ]
+    for point in (*flagged, *hidden):
+        if all(end.rule != point.rule for end in sealed):
             wait = wait_of(inference, point)
-            if wait and wait.holds_an_event and _has_an_end(wait):
+            if not (wait and wait.holds_an_event):
+                continue
+            if _has_an_end(wait) if point in flagged else wait.has_declared_rows:
                 yield (
                     f"{point.rule} takes the rows so far, and does not wait for the declared end, "
-                    f"because no seal fits it at {point.role}: compute a total in a view, or "
-                    "let the client send the request after all rows have taken effect"
+                    f"because no seal fits it at {point.role}: let its result be a row of its "
+                    'own, which no other row can displace, or state that its input is "endless"'
                 )
 
 

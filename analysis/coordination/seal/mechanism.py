@@ -13,11 +13,7 @@ from bloomish.analysis.coordination.seal.end_warnings import (
     merged_result_warnings,
     unused_end_warnings,
 )
-from bloomish.analysis.coordination.seal.undeclared_ends import (
-    AwaitedEnd,
-    guesses_about_ends,
-    questions_about_ends,
-)
+from bloomish.analysis.coordination.seal.undeclared_ends import AwaitedEnd, questions_about_ends
 from bloomish.analysis.coordination.seal.watermark_advice import end_of_input_warning
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 
@@ -106,7 +102,7 @@ class Seal(Mechanism):
 
     @classmethod
     def check(cls, attempt: PlanAttempt, findings: PlanFindings) -> None:
-        """Guess or ask about each end that no line declares.  `--with seal` is an answer.
+        """Ask about each end that no line declares.  `--with seal` is an answer.
 
         Warn of a held event that `held_events.py` could not make fire once.
         """
@@ -119,9 +115,8 @@ class Seal(Mechanism):
         if not attempt.request.option:
             ends = [end for seal in attempt.insertions_of(Seal) for end in seal.ends]
             findings.broken_guarantees += merged_result_warnings(attempt, ends)
-            findings.warnings += unused_end_warnings(attempt, ends)
-            findings.guesses += guesses_about_ends(ends)
-            attempt.questions = [*attempt.questions, *questions_about_ends(ends)]
+            findings.broken_guarantees += unused_end_warnings(attempt, ends)
+            attempt.note(questions_about_ends(attempt.result.inference.system, ends))
 
     def finalize(self, attempt: PlanAttempt) -> Self:
         """Add a warning if a watermark would improve on the seal."""

@@ -8,7 +8,7 @@ waits for this; all other rules go on as before.
 them.  `seal_granularity.py` decides in which parts they end, such as job by job.
 `seal_rewriting.py` inserts the modules of `programs/protocols/sealing.py`.  `seal_description.py`
 describes the result.  `blocked_reads.py` says which rules get no seal, `other_readers.py` what goes
-on beside one, and `undeclared_ends.py` what a plan guesses or asks.
+on beside one, and `undeclared_ends.py` what a plan asks.
 
 The end comes from outside: a client sends a row of the input `seal.end`, or of one that the program
 declares by `assume("ends", ...)`.  Source: Alvaro et al., "Blazes: Coordination Analysis for

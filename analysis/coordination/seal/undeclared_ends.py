@@ -1,24 +1,17 @@
-"""Says so if a seal waits for an end that no line has declared.
-
-A total over tables is probably a batch job, so its seal is a printed guess.  An event, such as a
-checkout, would get no answer until each client has ended.  That is a question, unless it waits for
-a cycle of messages, whose end no order can find.
-"""
+"""Asks about each end for which a seal waits, although no line has declared it."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.coordination.intent.declared_intent import assume_line_text
-from bloomish.analysis.coordination.plan.coordination_plan import Answer, Guess
-from bloomish.analysis.coordination.plan.ledger import Question
+from bloomish.analysis.coordination.plan.ledger import Answer, Question
 from bloomish.analysis.coordination.seal.blocked_reads import Wait
-from bloomish.analysis.dependency_graph_queries import CollectionNode
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, CollectionNode
 
 
 class Input(NamedTuple):
     role: str
-    program: str
     name: str
 
 
@@ -38,10 +31,7 @@ class AwaitedEnd(NamedTuple):
     @classmethod
     def of(cls, wait: Wait) -> AwaitedEnd:
         def inputs(nodes: Iterable[CollectionNode]) -> tuple[Input, ...]:
-            program = wait.system.program
-            return tuple(
-                Input(node.role, program(node.role).name, node.collection.name) for node in nodes
-            )
+            return tuple(Input(node.role, node.collection.name) for node in nodes)
 
         rule = wait.question.unit.rule
         event = next((wait.survey.name(id) for id in wait.events if not wait.has_cycle), "")
@@ -55,47 +45,29 @@ class AwaitedEnd(NamedTuple):
         return self.is_final or not self.undeclared
 
 
-def guesses_about_ends(ends: Sequence[AwaitedEnd]) -> Iterator[Guess]:
-    """Yield a guess for each role whose inputs must end, although nothing asks for that."""
-    settled = {one for end in ends if end.is_final or end.event for one in end.undeclared}
-    rules = {one: end.rule for end in reversed(ends) for one in end.undeclared}
-    for (role, program), names in _by_class(one for one in rules if one not in settled).items():
-        finite = Answer(
-            assume_line_text("finite", names),
-            f"a seal: no result until each client of {role} has inserted the end",
-        )
-        endless = Answer(
-            assume_line_text("endless", names), "an order: results from the rows so far"
-        )
-        why = f"{rules[Input(role, program, names[0])]} needs all rows"
-        yield Guess(role, program, f"do the rows of {', '.join(names)} end?", why, finite, endless)
-
-
-def questions_about_ends(ends: Sequence[AwaitedEnd]) -> Iterator[Question]:
-    """Yield a question for each event that waits for such an end, and for each endless wait."""
+def questions_about_ends(system: AnalysisGraph, ends: Sequence[AwaitedEnd]) -> Iterator[Question]:
+    """Ask about each endless wait, and about each role whose inputs must end without a line."""
+    settled = {one for end in ends if end.is_final for one in end.undeclared}
+    asked: dict[str, dict[str, AwaitedEnd]] = {}
     for end in ends:
         if end.endless:
             names = ", ".join(one.name for one in end.endless)
             text = f"this rule waits for the end of {names}, but a line says that none comes"
             fix = "remove `final=True`" if end.is_final else "let the rule read a table of its own"
             yield Question("end", text, end.span, f'{fix}, or remove the line "endless"')
-        elif end.event and not end.is_meant:
-            classes = _by_class(end.undeclared)
-            names = ", ".join(one.name for one in end.undeclared)
-            text = (
-                f"each row of {end.event} waits until all clients have ended {names}, and no line "
-                "says that they will"
-            )
-            (_, program), first = next(iter(classes.items()))
-            fix = (
-                f"to take it with the rows so far, write `{assume_line_text('endless', first)}` "
-                f"into class {program}"
-            )
-            yield Question("end", text, end.span, fix, (assume_line_text("finite", first),))
-
-
-def _by_class(inputs: Iterable[Input]) -> dict[tuple[str, str], list[str]]:
-    names: dict[tuple[str, str], list[str]] = {}
-    for role, program, name in inputs:
-        names.setdefault((role, program), []).append(name)
-    return names
+        elif not end.is_meant:
+            for role, name in (one for one in end.undeclared if end.event or one not in settled):
+                asked.setdefault(role, {}).setdefault(name, end)
+    for role, inputs in asked.items():
+        end = next(iter(inputs.values()))
+        waiting = f"each row of {end.event} waits" if end.event else "this rule waits"
+        seal = f"a seal: no result until each client of {role} has inserted the end"
+        yield Question.between(
+            "end",
+            f"do the rows of {', '.join(inputs)} end? If so, {waiting} for all of them",
+            end.span,
+            role,
+            system.program(role),
+            Answer(assume_line_text("finite", [*inputs]), seal),
+            Answer(assume_line_text("endless", [*inputs]), "results from the rows so far"),
+        )

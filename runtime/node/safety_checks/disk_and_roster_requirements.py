@@ -39,6 +39,7 @@ REMEMBERING = {
     "bloomish.programs.log.voice:Ear",
     "bloomish.programs.log.sieve:SievingEar",
     "bloomish.programs.log.backlog:NotingEar",
+    "bloomish.programs.log.soft_state:FirstSpeaker",
     *(f"{STREAMS}:{name}" for name in ("Rising", "Closing", "Spans", "Frontier")),
     *(f"{STREAMS}:{name}" for name in ("Rounds", "Resting", "InTimeOrder")),
     *(
@@ -51,6 +52,7 @@ REMEMBERING = {
 REPLY_RECEIVERS = {
     "bloomish.programs.log.voice:ReplyReceiver",
     "bloomish.programs.log.backlog:StampedReplyReceiver",
+    "bloomish.programs.log.soft_state:FirstReplyReceiver",
 }
 """The receivers that get only replies.  A client that loses its disk loses their effects, too."""
 AWAITED = {

@@ -3,7 +3,7 @@
 Coordination may exclude orders of arrival.  It must invent nothing, and lose nothing that the
 original keeps.  It must keep the guarantees, and what its plan and its verdicts say must be true.
 
-- `judge/`: does the run keep the guarantees?  The judge knows no plan, but only its guesses.
+- `judge/`: does the run keep the guarantees?  The judge knows no plan, but only its lines.
 - `original_program.py`: the original program, and how each role differs from its coordinated form.
 - `shadow_node.py`: beside each node, the original node takes the same rows, tick by tick.
 - `seal_checks.py`: is a sealed result that of the original with all rows at once?
@@ -27,7 +27,7 @@ The judge reports these violations of the guarantees:
 - "not one at a time": A node took several rows at once, and no order of single rows and bundles
   gives the same result.
 - "overtaken": Two messages took effect against the order of their causes, and no line "unordered"
-  or guess names them.
+  or inference names them.
 - "out of order": A message has overtaken an earlier one on a channel with `fifo=True`.
 - "copies differ": In the end, two copies hold different rows for one key.
 - "torn transaction": One part has taken effect, and another part was refused or never arrived.

@@ -2,10 +2,10 @@
 
 Both checks run the original cluster beside the coordinated one, with the same inputs.
 
-A wait is needed if it is for a majority of stated copies, or for the roles of a stated transaction.
+A wait is needed if it is for a majority of copies, or for the roles of a transaction.
 Seals and windows wait for the producers of a final result, and are not judged here.
 
-If the author has written no line, nodes that differ or wait for each other get only a warning,
+If `--with` has forced the wait, and no line says whether it is meant, it gets only a warning,
 which quotes both lines.
 """
 
@@ -71,31 +71,24 @@ def needless_waits(cluster: SimulatedCluster) -> Iterator[tuple[Deviation, str]]
 
 
 def _may_wait(role: ChangedRole, original: OriginalCluster) -> bool:
-    is_copy = any(role.intent_of(table) == "copies" for table in role.tables)
-    return is_copy or not original.wires_stated("together").isdisjoint(role.stand_ins_by_wire)
+    intent = original.intent
+    lines = intent.transactions_with({*role.stand_ins_by_wire})
+    has_transaction = any(not intent.is_separated(line) for line in lines)
+    return has_transaction or not intent.tables(role.name, "copies").isdisjoint(role.tables)
 
 
 def _intent_lines(role: ChangedRole, original: OriginalCluster) -> str:
-    """Return the two lines between which the author has yet to choose, or "".
-
-    A line settles only what it names.  So a guess about other collections leaves the choice open.
-    """
+    """Return the two lines between which the author has yet to choose, or ""."""
     if role.transactional_collections:
         kinds = ("together", "apart")
         names = sorted(role.transactional_wires)
         if original.wires_stated("apart") & role.transactional_wires:
-            guesses = original.intent.transactions_with(role.transactional_wires)
-            if not guesses or any(map(original.intent.is_separated, guesses)):
-                return ""
-            names = sorted(guesses[0])
+            return ""
     else:
         kinds = ("copies", "varies")
-        names = [name for name in role.tables if not role.intent_of(name)]
-        if len(names) < len(role.tables):
-            guessed = original.intent.tables(role.name, "copies")
-            if not guessed or not guessed.issubset(names):
-                return ""
-            names = sorted(guessed)
+        names = [*role.tables]
+        if any(map(role.intent_of, names)):
+            return ""
     return " or ".join(f'`assume("{kind}", {", ".join(names)})`' for kind in kinds)
 
 

@@ -10,7 +10,6 @@ from bloomish.analysis.compile_target_services import target_for_cluster
 from bloomish.analysis.load_with_coordination import (
     Verdicts,
     coordinate_or_raise,
-    guesses_of,
     load_for_simulation,
     load_target,
     verdicts_of,
@@ -19,7 +18,7 @@ from bloomish.ir.whole_channels import whole_channels
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.simulation.coordinated.batch_oracle import BatchOracle, has_waits
-from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent, GuessedLines
+from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent, UnwrittenLines
 from bloomish.runtime.simulation.coordinated.original_program import (
     OriginalCluster,
     PromisedVerdict,
@@ -42,8 +41,8 @@ def load_with_original(
     plain = load(spec.text) if spec.coordinate else None
     if plain is None or any(compiled.program.service for compiled in plain.programs):
         return cluster_of_target(load_target(spec), nodes, several)
-    after, verdicts, guesses = load_for_simulation(plain, spec)
-    return attach_original(plain, after, verdicts, spec, nodes, guesses)
+    after, verdicts, unwritten = load_for_simulation(plain, spec)
+    return attach_original(plain, after, verdicts, spec, nodes, unwritten)
 
 
 def coordinate_with_original(target: Checkable, spec: TargetSpec) -> SimulatedCluster:
@@ -54,10 +53,11 @@ def coordinate_with_original(target: Checkable, spec: TargetSpec) -> SimulatedCl
     has_services = any(role.program.service for role in before.deployment.roles)
     if not has_services and before.claims is None:  # a cached plan has no claims
         plain = target_for_cluster(spec, before)
-        after, verdicts, guesses = load_for_simulation(plain, spec, has_file=False)
-        return attach_original(target, after, verdicts, spec, (), guesses)
+        after, verdicts, unwritten = load_for_simulation(plain, spec, has_file=False)
+        return attach_original(target, after, verdicts, spec, (), unwritten)
     found = coordinate_or_raise(target, spec)
-    return attach_original(target, found.deployed, verdicts_of(found), spec, (), guesses_of(found))
+    unwritten = found.plan.unwritten_lines
+    return attach_original(target, found.deployed, verdicts_of(found), spec, (), unwritten)
 
 
 def attach_original(
@@ -66,7 +66,7 @@ def attach_original(
     verdicts: Verdicts,
     spec: TargetSpec,
     nodes: Sequence[str] = (),
-    guesses: GuessedLines = (),
+    unwritten: UnwrittenLines = (),
 ) -> SimulatedCluster:
     """Return the nodes of a deployment that claims to be the coordinated form of a target."""
     from bloomish.analysis.check_pipeline import as_deployment  # late: the prover is slow to import
@@ -86,5 +86,5 @@ def attach_original(
     whole = {wire for role in after.deployment.roles for wire in whole_channels(role.program)}
     logged = {role.name for role in after.deployment.roles if log_prefixes(role.program)}
     sharded = logged if spec.shards > 1 else set()
-    intent = AuthorIntent(programs, guesses, spec.mechanism, whole, sharded)
+    intent = AuthorIntent(programs, unwritten, spec.mechanism, whole, sharded)
     return replace(cluster, original=OriginalCluster(before, after, promises, intent), plain=plain)

@@ -2,12 +2,12 @@
 
 The prover, the audit and the judge ask whether a plan has removed all races.  A plan that never
 answers has none.  So the rehearsal runs both programs through a few scripts, one step at a time,
-and compares what a user can see.  It reads declarations, `assume` lines and printed guesses.  It
+and compares what a user can see.  It reads declarations, and the lines that a plan follows.  It
 knows no mechanism, and imports nothing from the planner, the audit or the judge.
 
 It sees harm that a plan adds, but not protection that a plan lacks.
 
-- `declarations.py`: what the author has declared, and what the plan has guessed.
+- `declarations.py`: what the author has declared, and what the plan infers or asks for.
 - `scripts.py`: makes up the steps.
 - `stepped_world.py`: a simulation that takes one step, and then becomes quiescent.
 - `original_world.py`: that simulation for the original, with links of many speeds.

@@ -1,4 +1,4 @@
-"""What the rehearsal knows of a program: its declarations, its lines, and the plan's guesses."""
+"""What the rehearsal knows of a program: its declarations, and the lines that a plan follows."""
 
 import re
 from collections.abc import Collection, Iterator
@@ -14,17 +14,17 @@ from bloomish.runtime.input.end_of_input import end_inputs
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 
-GuessedLines = Collection[tuple[str, str]]
-"""Each `assume` line that a plan has guessed, after its role."""
+UnwrittenLines = Collection[tuple[str, str]]
+"""Each `assume` line that a plan infers or asks for, after its role."""
 
 
 class Declarations:
     """The collections that a user can see or trigger, and the channels that lines name."""
 
     def __init__(
-        self, before: ir.Deployment, after: ir.Deployment, guessed: GuessedLines, forced: str
+        self, before: ir.Deployment, after: ir.Deployment, unwritten: UnwrittenLines, forced: str
     ) -> None:
-        """Read both deployments.  A plan that `--with` has `forced` prints no guesses."""
+        """Read both deployments.  A plan that `--with` has `forced` infers no lines."""
         self._programs = {role.name: role.program for role in before.roles}
         graph = DependencyGraph(before)
         self._unsteady = _depending_on_ticks(graph)
@@ -52,9 +52,9 @@ class Declarations:
             if {*log_prefixes(coordinated[role])} - {*log_prefixes(program)}
         }
         """The roles whose nodes the plan lets act as one."""
-        together = [*self._asked("together", guessed), *self._stated("together")]
+        together = [*self._asked("together", unwritten), *self._stated("together")]
         deciding = {
-            role for role, _ in (*self._asked("decides", guessed), *self._stated("decides"))
+            role for role, _ in (*self._asked("decides", unwritten), *self._stated("decides"))
         }
         self.never_refused = {
             (role, one.wire)
@@ -110,8 +110,8 @@ class Declarations:
             }
             yield from ((role, one) for one in program.collections if one.name in named)
 
-    def _asked(self, kind: str, guessed: GuessedLines) -> Iterator[tuple[str, ir.Collection]]:
-        for role, line in guessed:
+    def _asked(self, kind: str, unwritten: UnwrittenLines) -> Iterator[tuple[str, ir.Collection]]:
+        for role, line in unwritten:
             if line.startswith(f'assume("{kind}"'):
                 named = re.findall(r"[\w.]+", line.partition(",")[2])
                 for collection in self._programs[role].collections:

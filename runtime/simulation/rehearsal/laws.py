@@ -191,13 +191,13 @@ class Laws:
                 return Difference(
                     "answered", script, place, original.sights[at][place], frozenset()
                 )
-        guessed_ends = [
+        inserted_ends = [
             end
             for end in ends_of(self._coordinated, steps)
             if role_name(end.node) not in declared.roles_with_end_lines and end not in script
         ]
-        if guessed_ends:
-            script += (*guessed_ends, Pause())
+        if inserted_ends:
+            script += (*inserted_ends, Pause())
             world.play(script[len(world.sights) :])
             shown = world.all_shown()
         expected = original.results()
@@ -227,13 +227,18 @@ class Laws:
         return bool(world.play([*steps[:at], *steps[at + 1 :], steps[at]])[-1][place])
 
     def _results_in_other_orders(self, steps: Sequence[Step]) -> Iterator[Sight]:
-        """Yield the original's results if all rows come at once, and if they are shuffled.
+        """Yield the original's results if all rows come at once, input by input, or shuffled.
 
         A plan that waits takes the rows as one batch, so only what all these agree on is promised.
         """
-        for seed in range(RUNS):
+        inserts = [step for step in steps if isinstance(step, Insert)]
+        orders = [random.Random(seed).sample(steps, len(steps)) for seed in range(RUNS)]
+        for name in dict.fromkeys(step.collection for step in inserts):
+            first = [step for step in inserts if step.collection == name]
+            orders.append([*first, *(step for step in steps if step not in first)])
+        for seed, order in enumerate(orders):
             world = OriginalWorld(self._original, self._declared, seed)
-            for step in random.Random(seed).sample(steps, len(steps)):
+            for step in order:
                 if isinstance(step, Insert) and not seed:
                     world.insert(step.node, step.collection, [step.row])
                 else:

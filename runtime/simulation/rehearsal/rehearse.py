@@ -18,7 +18,7 @@ from bloomish.ir.memoization import release_finished_work
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.simulation.random.delta_debugging import shrink_failing_input
-from bloomish.runtime.simulation.rehearsal.declarations import Declarations, GuessedLines
+from bloomish.runtime.simulation.rehearsal.declarations import Declarations, UnwrittenLines
 from bloomish.runtime.simulation.rehearsal.laws import Difference, Laws
 from bloomish.runtime.simulation.rehearsal.original_world import OriginalWorld, with_plain_channels
 from bloomish.runtime.simulation.rehearsal.scripts import (
@@ -48,7 +48,7 @@ class Rehearsal:
 def rehearse(
     before: CompiledCluster,
     after: CompiledCluster,
-    guessed: GuessedLines = (),
+    unwritten: UnwrittenLines = (),
     forced: str = "",
     seeds: Iterable[int] = SEEDS,
 ) -> Rehearsal | None:
@@ -62,13 +62,13 @@ def rehearse(
     )
     if before.deployment.roles == after.deployment.roles:
         return None
-    guessed, seeds, compared = [*guessed], [*seeds], 0
+    unwritten, seeds, compared = [*unwritten], [*seeds], 0
     groups = [*_connected_roles(before.deployment, after.deployment)]
     for roles in groups:
         original, coordinated = _with_roles(before, roles), _with_roles(after, roles)
         if original.deployment.roles == coordinated.deployment.roles:
             continue
-        own = [(role, line) for role, line in guessed if role in roles]
+        own = [(role, line) for role, line in unwritten if role in roles]
         found = _rehearse_together(original, coordinated, own, forced, seeds)
         if len(groups) > 1:
             release_finished_work()
@@ -81,11 +81,11 @@ def rehearse(
 
 
 def cached_rehearsal(
-    before: CompiledCluster, after: CompiledCluster, guessed: GuessedLines, forced: str
+    before: CompiledCluster, after: CompiledCluster, unwritten: UnwrittenLines, forced: str
 ) -> Rehearsal | None:
     """Like `rehearse`, but rehearse only once if there is no difference."""
-    guessed = [*guessed]
-    run = cache(partial(rehearse, before, after, guessed, forced))
+    unwritten = [*unwritten]
+    run = cache(partial(rehearse, before, after, unwritten, forced))
     programs = [(role.program, before.externals[role.name]) for role in before.deployment.roles]
     python = fingerprint_functions(programs, with_lines=False)
     if python is None:
@@ -96,7 +96,7 @@ def cached_rehearsal(
         return found is not None and not found.difference and (found.compared_steps, found.why_not)
 
     rules = (with_ranks(to_json(cluster.deployment)) for cluster in (before, after))
-    question = ("rehearsal", python, tick_values(), [*map(tuple, guessed)], forced, *rules)
+    question = ("rehearsal", python, tick_values(), [*map(tuple, unwritten)], forced, *rules)
     if known := cached_json(repr(question), passed):
         return Rehearsal(known[0], why_not=known[1])
     return run()
@@ -122,11 +122,11 @@ def _with_roles(compiled: CompiledCluster, names: Container[str]) -> CompiledClu
 def _rehearse_together(
     before: CompiledCluster,
     after: CompiledCluster,
-    guessed: GuessedLines,
+    unwritten: UnwrittenLines,
     forced: str,
     seeds: Sequence[int],
 ) -> Rehearsal:
-    declared = Declarations(before.deployment, after.deployment, guessed, forced)
+    declared = Declarations(before.deployment, after.deployment, unwritten, forced)
     roles = [
         replace(role, program=with_plain_channels(role.program)) for role in before.deployment.roles
     ]

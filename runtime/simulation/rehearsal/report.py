@@ -19,7 +19,7 @@ HARMS: dict[LawName, str] = {
     "lost once": "a message that is lost once, in the last step, changes a result for good",
 }
 HELP = (
-    "if the plan has a guess or a question about these rows, write the line that you mean; "
+    "if the plan has a question about these rows, write the line that you mean; "
     "otherwise change the rules, or report this plan as a bug"
 )
 ROWS = 4

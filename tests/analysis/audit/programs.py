@@ -365,7 +365,7 @@ OPEN = {
         final("value(k, v) <+- a(_, k, v); total(k, v) <= a(_, k, _) & value(k + 1, v)"),
         "must wait for server.value",
     ),
-    "each row reaches one of the guessed copies": (
+    "each row reaches one of the unstated copies": (
         """  server * 3:
     value(0, v) <+ a(_, _, v) & notin(value(0, _)); value(0, v) <+- c(_, _, v)
     b(x, k, v) <~ a(_, k, v) & notin(value(0, _)) & clients(x)

@@ -82,7 +82,7 @@ def test_a_need_without_a_mechanism_is_open(name):
         questions = coordinate(cluster(text), log="contract").plan.questions
         assert "two routes" in {question.kind for question in questions}
     elif what == programs.NO_LINE:
-        assert what in objections(replace(plan_of(text), guesses=()))
+        assert what in objections(replace(plan_of(text), unwritten=()))
     else:
         assert what in objections(plan_of(text))
 
@@ -164,7 +164,7 @@ def test_a_refusal_for_a_clock_names_no_inserted_rule():
 )
 def test_a_vote_need_not_cover_a_lookup_that_must_succeed(holding, more, may_fail):
     plan = plan_of(programs.giving_back(holding, more))
-    needs = {need.what: need.met_by for need in audit(replace(plan, guesses=()))}
+    needs = {need.what: need.met_by for need in audit(replace(plan, unwritten=()))}
     assert (
         needs["each row of Wire.b must be refused, or change server.value"] != "the rules"
     ) == may_fail
@@ -361,9 +361,9 @@ def test_a_row_that_no_firing_repeats_is_kept(name):
     assert "Wire.a" in objections(with_channel(plan, "Wire.a", fifo=False, durable=False))
 
 
-def test_a_guess_answers_a_question():
-    guess = ("client", 'assume("apart", Wire.a, Wire.b)')
-    assert "whether" not in objections(replace(unplanned(bank(line="pass")), guesses=(guess,)))
+def test_an_unwritten_line_answers_a_question():
+    line = ("client", 'assume("apart", Wire.a, Wire.b)')
+    assert "whether" not in objections(replace(unplanned(bank(line="pass")), unwritten=(line,)))
 
 
 @pytest.mark.slow

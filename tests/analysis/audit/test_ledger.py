@@ -182,7 +182,7 @@ WORDS = [value for name, value in vars(ledger).items() if name.isupper() and nam
 def test_the_coordinated_program_must_have_the_mechanism(name):
     declaration, true_words = DECLARATIONS[name]
     plan = with_channel(unplanned(pair(MERGING)), "Wire.a", **declaration)
-    entries = [LedgerEntry("channel", "Wire.a", word, "guessed") for word in WORDS]
+    entries = [LedgerEntry("channel", "Wire.a", word, "asked") for word in WORDS]
     assert {entry.mechanism for entry in entries if not false_entries(plan, entry)} == true_words
 
 

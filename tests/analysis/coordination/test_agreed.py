@@ -21,6 +21,7 @@ CLIENT = """  client * 2:
 """
 LEASES = """  server * 3:
     lease = table(k=Key(int), v=int, until=float)
+    assume("copies", lease)
     lease(k, min_(v), now() + 2) <+ a(_, k, v) & notin(lease(k, _, _))
     lease(k, v, n) <- lease(k, v, n) & (n < now())
 """
@@ -32,9 +33,11 @@ STAMPS = """  server * 3:
 """
 DRAWS = """  server * 3:
     made = table(k=int, v=int, at=float)
+    assume("copies", made)
     made(k, v, random()) <= a(_, k, _) & fixed(v, _)
 """
 LOTTERY = """  server * 3:
+    assume("copies", value)
     seen(k, v) <= a(_, k, v) & (k > 0)
     view(0, argmin(v, by=random())) <= seen(_, v)
     value(n, v) <+- a(_, 0, n) & view(_, v)
@@ -93,7 +96,8 @@ def test_a_row_gets_the_time_at_which_it_was_sent(client: str) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("text", [STAMPS, DRAWS], ids=["time", "chance"])
 def test_a_command_that_fails_at_its_only_replica_leaves_the_agreed_values_equal(text: str) -> None:
-    own = "    other(k, 12 // v) <+- put(k, v)\n    other(k, v) <+- a(_, k, v)\n"
+    own = '    assume("copies", other)\n'
+    own += "    other(k, 12 // v) <+- put(k, v)\n    other(k, v) <+- a(_, k, v)\n"
     found = made(text + own + CLIENT, "paxos")
     (name,) = (one.collection for one in found.after.verdicts if ".agreed_" in one.collection)
     world = started(found)

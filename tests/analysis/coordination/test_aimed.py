@@ -10,7 +10,7 @@ from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 from tests.analysis.coordination.case_files import Case
-from tests.analysis.coordination.sample import settling, simulated
+from tests.analysis.coordination.sample import as_copies, settling, simulated
 
 CLIENT = """  client * 2:
     a(x, k, v) <~ put(k, v) & servers(x)
@@ -60,9 +60,8 @@ REFUSED = {
 
 
 def coordinated(rules: str):
-    return coordinate(
-        Case("", f"  server * 3:\n    {rules}\n{CLIENT}", {}).cluster(), "", "sequencer"
-    )
+    cluster = Case("", f"  server * 3:\n    {rules}\n{CLIENT}", {}).cluster()
+    return coordinate(as_copies(cluster), "", "sequencer")
 
 
 @pytest.mark.slow
@@ -99,6 +98,9 @@ def test_check_flags_what_is_refused(name: str) -> None:
 
 
 def test_a_plan_says_so_if_replicas_send_commands_to_themselves() -> None:
-    made = coordinated("c(here, k, v) <~ a(_, k, v); value(k, v) <+- c(_, k, v)")
+    rules = 'c(here, k, v) <~ a(_, k, v); value(k, v) <+- c(_, k, v); assume("copies", value)'
+    made = coordinate(
+        Case("", f"  server * 3:\n    {rules}\n{CLIENT}", {}).cluster(), "", "sequencer"
+    )
     assert settling(made)[0].apart == ("Wire.c",)
     assert "the replicas hold different rows" in made.after.verdict("value").advice

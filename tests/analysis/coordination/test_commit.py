@@ -341,6 +341,7 @@ def test_to_delete_whatever_is_there_asks_for_nothing() -> None:
         waiting(key) <= want(key)
         waiting(key) <- token(_, _) & waiting(key)
         done(number, key) <= token(_, number) & waiting(key)
+        assume("copies", waiting)
 
     made = coordinate(Cluster(node=Ring * 3))
     assert [one.mechanism for one in made.plan.insertions] == ["consensus"]

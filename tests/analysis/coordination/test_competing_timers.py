@@ -77,22 +77,22 @@ def written(tmp_path):
     return write
 
 
-GUESSES = {
-    "a view is sent": ({}, "copies"),
-    "the table is repeated": ({"<~ pick(job, crew)": "<~ round_(_) & duty(job, crew)"}, "copies"),
-    "a standing rule sends": ({"<~ pick(job, crew)": "<~ duty(job, crew)"}, "copies"),
-    "only facts decide": ({"crews(crew) <= Wire.ready(_, crew)": "crews <= [(1,)]"}, "copies"),
-    "chance picks a shared row": ({"max_(crew)": "argmin(crew, by=random())"}, "copies"),
-    "signed": (SIGNED, "copies"),
-    "votes": (VOTES, "varies"),
-    "the node is a part of it": ({"(job < 6)": '(here != "dispatcher-0")'}, "varies"),
-    "what it reads varies": (stating('assume("varies", crews)'), "varies"),
+RIVALS = {
+    "a view is sent": ({}, True),
+    "the table is repeated": ({"<~ pick(job, crew)": "<~ round_(_) & duty(job, crew)"}, True),
+    "a standing rule sends": ({"<~ pick(job, crew)": "<~ duty(job, crew)"}, True),
+    "only facts decide": ({"crews(crew) <= Wire.ready(_, crew)": "crews <= [(1,)]"}, True),
+    "chance picks a shared row": ({"max_(crew)": "argmin(crew, by=random())"}, True),
+    "signed": (SIGNED, True),
+    "votes": (VOTES, False),
+    "the node is a part of it": ({"(job < 6)": '(here != "dispatcher-0")'}, False),
+    "what it reads varies": (stating('assume("varies", crews)'), False),
     "each node draws": (
         {
             "crews(crew) <= Wire.ready(_, crew)": "crews <= [(1,), (2,)]",
             "max_(crew)": "argmin(crew, by=random())",
         },
-        "varies",
+        True,
     ),
     "one node": ({"Dispatcher * 3": "Dispatcher"}, None),
     "own rows": ({"& dispatchers(node)": '& dispatchers(node) & (node == "dispatcher-0")'}, None),
@@ -108,28 +108,30 @@ GUESSES = {
 }
 
 
-@pytest.mark.parametrize(("changes", "guess"), GUESSES.values(), ids=GUESSES)
-def test_which_tables_have_rivals(changes, guess, written):
+@pytest.mark.parametrize(("changes", "is_asked"), RIVALS.values(), ids=RIVALS)
+def test_which_tables_have_rivals(changes, is_asked, written):
     system = AnalysisGraph(as_deployment(load(written(changes))).deployment)
     table = ChannelGuarantees(system).replication_analysis({}).tables["dispatcher.duty"]
-    assert (table.rivalry and table.guess) == guess
+    assert (table.rivalry and table.rivalry.may_agree) == is_asked
 
 
 def orders(made):
     return {(one.role, one.mechanism) for one in made.plan.insertions if one.layout}
 
 
-def lines(made):
-    return [guess.taken.line for guess in made.plan.guesses if guess.role == "dispatcher"]
+COPIES = stating('assume("copies", number, crews, duty)')
 
 
 @pytest.mark.slow
 def test_rivals_get_a_log_and_decide_as_one(written):
-    target = written(TWO_DEPOTS)
+    asking = coordinate(written(TWO_DEPOTS))
+    assert asking.status == 1 and ("dispatcher", "local order") in orders(asking)
+    assert "by its own timer dispatcher.round_" in " ".join(render(asking).split())
+    at_depots = {"    Wire.ready(node": '    assume("varies", board)\n    Wire.ready(node'}
+    target = written(TWO_DEPOTS | COPIES | at_depots)
     made = coordinate(target)
-    assert made.status == 0 and lines(made)[0] == 'assume("copies", number, crews, duty)'
+    assert made.status == 0
     assert orders(made) == {("dispatcher", "consensus"), ("depot", "local order")}
-    assert "each node decides it by its own timer dispatcher.round_" in render(made)
 
     @simulate(target, coordinate=True, seeds=2, faults="delay=0.3,reorder=0.5", ticks=20_000)
     def decide(run):
@@ -146,34 +148,20 @@ def test_rivals_get_a_log_and_decide_as_one(written):
 
 
 @pytest.mark.slow
-def test_votes_get_the_question_and_no_log(written):
-    made = coordinate(written(VOTES))
-    assert made.status == 0 and lines(made) == ['assume("varies", number, crews, duty)']
-    assert ("dispatcher", "local order") in orders(made)
-
-
-@pytest.mark.slow
 def test_a_line_settles_the_question(written):
     made = coordinate(written(stating('assume("varies", number, crews, duty)')))
-    assert made.status == 0 and not lines(made) and ("dispatcher", "local order") in orders(made)
+    assert made.status == 0 and ("dispatcher", "local order") in orders(made)
 
 
 @pytest.mark.slow
 def test_a_signed_decision_that_overwrites_gets_a_warning(written):
-    made = coordinate(written(SIGNED))
+    made = coordinate(written(SIGNED | COPIES))
     assert made.runs and made.status == 1 and ("dispatcher", "consensus") in orders(made)
     assert "may overwrite a newer one in depot.board" in made.plan.warnings[0]
 
 
 @pytest.mark.slow
 def test_with_shards_the_plan_names_the_missing_voice(written):
-    made = coordinate(written({}), shards=2)
+    made = coordinate(written(COPIES), shards=2)
     assert made.runs and made.status == 1 and ("dispatcher", "consensus") in orders(made)
     assert "each replica of dispatcher sends Wire.posted" in made.plan.warnings[0]
-
-
-@pytest.mark.slow
-def test_the_guess_refuses_no_program(written):
-    made = coordinate(written({}), "fifo")
-    assert made.runs and made.status == 1 and ("dispatcher", "local order") in orders(made)
-    assert "each node of dispatcher decides number, duty by its own timer" in made.plan.warnings[0]

@@ -1,4 +1,4 @@
-"""The author's two questions, the guesses without an answer, and what each channel then gets."""
+"""The author's two questions, what is inferred, and what each channel then gets."""
 
 import json
 
@@ -89,12 +89,10 @@ SPREAD = {
 
 
 @pytest.mark.parametrize("name", SPREAD)
-def test_a_table_is_guessed_to_have_copies_if_one_row_writes_a_key_at_two_nodes(name):
+def test_a_table_may_have_copies_if_one_row_writes_a_key_at_two_nodes(name):
     has_copies, *rules = SPREAD[name]
     found = guarantees(STORE + client(*rules))
-    assert found.replication_analysis({}).tables["server.value"].guess == (
-        "copies" if has_copies else "varies"
-    )
+    assert found.replication_analysis({}).tables["server.value"].is_open == has_copies
     assert bool(TransactionAnalysis(found).missing_lines) == (name == "each item to its node")
 
 
@@ -147,7 +145,7 @@ def test_a_reply_and_an_audit_row_stay_outside_a_stated_transaction():
     text = BANK + reply + client(*TRANSFER, audit, 'assume("together", a, b)')
     made, steps = plan(text + "  clerk:\n    noted(k, v) <= c(_, k, v)\n")
     assert steps == {("atomic commit", "server", "a", "b"), ("delivery", "client", "c")}
-    assert made.status == 0 and not made.plan.guesses
+    assert made.status == 0
     unstated = BANK + client(*TRANSFER, audit) + "  clerk:\n    noted(k, v) <= c(_, k, v)\n"
     (question,) = plan(unstated)[0].plan.questions
     assert question.lines == ('assume("together", a, b, c)', 'assume("apart", a, b, c)')
@@ -162,19 +160,15 @@ def test_a_forced_log_leaves_no_transaction_open():
 
 
 @pytest.mark.slow
-def test_the_plan_begins_with_its_guess_and_both_lines_settle_it():
-    guessed, steps = plan(STORE + TO_ALL)
-    (guess,) = guessed.plan.guesses
-    assert render(guessed).startswith("guess: must the nodes of server agree on value?")
-    assert (guess.taken.line, guess.other.line) == (
-        'assume("copies", value)',
-        'assume("varies", value)',
+def test_a_line_overrides_what_is_inferred():
+    inferred, steps = plan(STORE + TO_ALL)
+    assert 'If the nodes may differ, write `assume("varies", value)`' in " ".join(
+        render(inferred).split()
     )
-    same, same_steps = plan(f"{STORE}    {guess.taken.line}\n{TO_ALL}")
-    other, other_steps = plan(f"{STORE}    {guess.other.line}\n{TO_ALL}")
+    _, same_steps = plan(f'{STORE}    assume("copies", value)\n{TO_ALL}')
+    _, other_steps = plan(f'{STORE}    assume("varies", value)\n{TO_ALL}')
     assert steps == same_steps == {("consensus", "server", "a")}
     assert other_steps == {("local order", "server", "a"), ("delivery", "client", "a")}
-    assert not (same.plan.guesses or other.plan.guesses)
 
 
 @pytest.mark.slow
@@ -272,10 +266,13 @@ def test_an_order_that_would_go_on_by_several_ways_is_a_question():
 
 
 @pytest.mark.slow
-def test_the_guesses_are_in_json():
-    result = CliRunner().invoke(command, ["bloomish.programs.state.limiter", "--format", "json"])
-    (guess,) = json.loads(result.stdout)["guesses"]
-    assert guess["taken"]["line"].startswith('assume("copies", ')
+def test_a_question_is_in_json_with_both_answers():
+    target = "tests.programs.micro.asking:single"
+    (question,) = json.loads(CliRunner().invoke(command, [target, "--format", "json"]).stdout)[
+        "questions"
+    ]
+    lines = [answer["line"] for answer in question["answers"]]
+    assert lines == ['assume("finite", give)', 'assume("endless", give)']
 
 
 @pytest.mark.slow

@@ -66,7 +66,7 @@ def test_a_log_is_kept_if_only_a_channel_is_left_to_do():
 """
     text = wire + ROLES.format(f"{switch}; {archive}", f"{sends}; {retries}")
     made = coordinate(Case("", text, {}).cluster())
-    assert made.status == 0 and "consensus" in entries(made)
+    assert made.runs and not made.open_needs and "consensus" in entries(made)
 
 
 def test_the_shards_of_a_transfer_are_not_called_copies():
@@ -83,5 +83,5 @@ def test_the_shards_of_a_transfer_are_not_called_copies():
     ids=["to all", "to two"],
 )
 def test_copies_that_vote_get_a_warning(sends):
-    made = planned((TRANSFER[0], f'assume("together", b); {sends}'))
+    made = planned((f'assume("copies", other); {TRANSFER[0]}', f'assume("together", b); {sends}'))
     assert any("each copy of server.other votes" in text for text in made.plan.warnings)

@@ -471,7 +471,9 @@ def test_a_plan_fails_if_a_refused_part_changes_copies():
 @pytest.mark.parametrize(
     "text",
     [
-        TWO_LOGS.format(f"{TO_ALL}; other(k, v) <+- a(_, k, v) & (now() > 0)", "pass"),
+        TWO_LOGS.format(
+            f'{TO_ALL}; assume("copies", other); other(k, v) <+- a(_, k, v) & (now() > 0)', "pass"
+        ),
         BROKERS.replace("b(", "d(").replace(
             "    d(x", "    d(x, k + 2, v) <~ a(_, k, v) & workers(x)\n    d(x"
         ),

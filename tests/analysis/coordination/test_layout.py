@@ -110,6 +110,8 @@ def order_at(made, role):
 @pytest.mark.parametrize("name", LAYOUTS)
 def test_the_plan_says_what_a_role_is(name, tmp_path):
     kind, *rules = LAYOUTS[name]
+    if kind == "replicas" and not name.startswith("to all"):
+        rules.append("assume('copies', store)")
     made = coordinate(written(tmp_path, *rules))
     found = order_at(made, "server")
     assert (found.layout, made.after.status) == (kind, 0)

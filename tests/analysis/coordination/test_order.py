@@ -494,7 +494,7 @@ class Mesh(Program):
 @pytest.mark.parametrize("shards", [1, 2])
 def test_what_one_writes_at_home_and_tells_the_others_takes_one_slot(shards: int) -> None:
     """If two writers had separate slots, each would end with the value of the other."""
-    made = coordinate(Cluster(peer=Mesh * 3), log="contract", shards=shards)
+    made = coordinate(as_copies(Cluster(peer=Mesh * 3)), log="contract", shards=shards)
     assert made.after.status == 0
     simulated = cluster_of_target(Target(TargetSpec("mesh"), (), made.deployed), ())
     inserts = [Insert(0, f"peer-{n}", "put", (("x", value),)) for n, value in enumerate("ab")]
@@ -516,7 +516,7 @@ def test_what_comes_from_outside_is_for_all_and_still_told_to_the_others() -> No
         told(node, key, value) <~ put(_, key, value) & peers(node) & (node != here)
         heard(key, max_(value)) <+- told(_, key, value)
 
-    made = coordinate(Cluster(gateway=Gateway * 2), log="contract")
+    made = coordinate(as_copies(Cluster(gateway=Gateway * 2)), log="contract")
     assert made.after.status == 0
     simulated = cluster_of_target(Target(TargetSpec("gateways"), (), made.deployed), ())
     inserts = [Insert(0, "gateway-0", "put", (("gateway-0", "x", "a"),))]
@@ -624,7 +624,7 @@ def test_the_plan_says_what_only_some_nodes_keep() -> None:
     assert made.plan.insertions[0].apart == ("Register.write",)
     assert "warning  Register.write: rows for some of the nodes change only these" in rendered(made)
     assert made.after.verdict("replica.register").label == "Diverge"
-    forwarding = Cluster(replica=Forwarding * 3, client=ToOne)
+    forwarding = as_copies(Cluster(replica=Forwarding * 3, client=ToOne))
     # No proof shows that a replica does the same with a forwarded row as with one of its client.
     for target, label in ((cluster(ToAll), "Run"), (forwarding, "Diverge")):
         made = coordinate(target, log="contract")
@@ -635,7 +635,7 @@ def test_the_plan_says_what_only_some_nodes_keep() -> None:
 
 @pytest.mark.slow
 def test_what_one_is_sent_and_forwards_takes_one_slot() -> None:
-    made = coordinate(Cluster(replica=Forwarding * 3, client=ToOne * 2), log="contract")
+    made = coordinate(as_copies(Cluster(replica=Forwarding * 3, client=ToOne * 2)), log="contract")
     assert not any(rule.head == "forward" for rule in rules(made, "replica").values())
     simulated = cluster_of_target(Target(TargetSpec("forwarding"), (), made.deployed), ())
     inserts = [
@@ -730,7 +730,7 @@ def test_what_joins_two_keys_is_not_split() -> None:
         place(node, value) <+- move(_, key, node) & place(key, value)
         place <= [("a", "1")]
 
-    made = coordinate(Moves, nodes=3, shards=2, log="contract")
+    made = coordinate(as_copies(Moves, 3), shards=2, log="contract")
     (insertion,) = made.plan.insertions
     assert insertion.gate == ()
     assert insertion.shards == 1

@@ -626,7 +626,7 @@ class Claimant(Claims):
 
 @pytest.mark.slow
 def test_a_lease_gets_a_log_with_an_agreed_time() -> None:
-    made = coordinate(Cluster(node=Lessor * 3, claimant=Claimant), log="contract")
+    made = coordinate(as_copies(Cluster(node=Lessor * 3, claimant=Claimant)), log="contract")
     (log,) = made.plan.insertions
     assert (log.mechanism, log.agreed) == ("consensus", ("lease_1", "lease_2"))
     assert not made.after.status

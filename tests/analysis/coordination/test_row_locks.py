@@ -20,7 +20,6 @@ from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.coordinated.load_with_original import (
     attach_original,
-    guesses_of,
     verdicts_of,
 )
 from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
@@ -231,7 +230,7 @@ def judged(deployed, seed):
     """Return the judge's objections to a run in which many starts compete for few rows."""
     made, spec = planned(), TargetSpec("machines", coordinate=True)
     cluster = attach_original(
-        machines.cluster, deployed, verdicts_of(made), spec, guesses=guesses_of(made)
+        machines.cluster, deployed, verdicts_of(made), spec, unwritten=made.plan.unwritten_lines
     )
     world = JudgedWorld(cluster, seed, FaultRates(), [])
     chance = random.Random(seed)

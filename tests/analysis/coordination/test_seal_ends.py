@@ -132,7 +132,7 @@ def test_a_read_adds_up_the_parts_of_several_shards():
 def test_a_line_lets_a_read_wait_for_the_end(line, end):
     cluster = likes(f"{SHOWN}; {line}", COUNTED)
     made = coordinate(cluster)
-    assert (mechanisms(made), made.status, made.plan.guesses) == ({"seal"}, 0, ())
+    assert (mechanisms(made), made.status) == ({"seal"}, 0)
 
     @simulate(cluster, coordinate=True, seeds=1, faults="none")
     def play(run):
@@ -265,7 +265,7 @@ def test_the_printed_program_needs_nothing_more(cluster, tmp_path):
     assert made.status == check(str(path)).status == 0
 
 
-def test_a_role_whose_other_reader_needs_an_order_gets_no_guessed_seal():
+def test_a_role_whose_other_reader_needs_an_order_gets_no_undeclared_seal():
     server = f"{STORED}; noted(k, count()) <= seen(k, _); value(k, v) <+- a(_, k, v)"
     made = coordinate(
         cluster_of("  client:\n    {client}\n  server:\n    " + server + "\n", **DIRECT)
@@ -290,7 +290,7 @@ def test_a_read_that_cannot_have_an_order_keeps_its_seal_and_is_asked_about():
     assert made.runs and {question.kind for question in made.plan.questions} == {"end"}
 
 
-# ------------------------------------------------------------------ guesses and questions
+# ------------------------------------------------------------------ questions
 
 POSTS = """
   client:
@@ -310,31 +310,25 @@ def posts(rule, line="pass"):
     return cluster_of(POSTS, rule=rule, line=line)
 
 
-def test_a_seal_that_holds_an_event_back_is_a_question():
-    made = coordinate(posts(EVENT))
+@pytest.mark.parametrize("rule", [EVENT, TABLES])
+def test_a_seal_for_an_undeclared_end_is_a_question(rule):
+    made = coordinate(posts(rule))
     (question,) = made.plan.questions
-    assert (made.runs, made.status, made.plan.guesses) == (True, 1, ())
-    assert question.lines == (FINITE,) and f"`{ENDLESS}` into class Client" in question.fix
-
-
-def test_a_seal_for_tables_is_a_guess_that_passes_strict():
-    made = coordinate(posts(TABLES))
-    (guess,) = made.plan.guesses
-    assert (guess.program, guess.taken.line, guess.other.line) == ("Client", FINITE, ENDLESS)
-    assert made.strict_status == 0 and FINITE in render(made)
+    assert (made.runs, made.status, question.lines) == (True, 1, (FINITE, ENDLESS))
+    assert "in class Client" in render(made)
 
 
 @pytest.mark.parametrize("rule", [EVENT, TABLES])
 @pytest.mark.parametrize(("line", "mechanism"), [(FINITE, "seal"), (ENDLESS, "local order")])
 def test_one_line_gives_each_answer(rule, line, mechanism):
     made = coordinate(posts(rule, line))
-    assert (mechanisms(made), made.strict_status, made.plan.guesses) == ({mechanism}, 0, ())
+    assert (mechanisms(made), made.status) == ({mechanism}, 0)
 
 
 @pytest.mark.parametrize(("rule", "head"), [(EVENT, "done"), (TABLES, "noted")])
 def test_a_final_output_and_the_option_ask_for_the_seal(rule, head):
     for made in (coordinate(posts(rule.replace(head, "total"))), coordinate(posts(rule), "seal")):
-        assert (mechanisms(made), made.status, made.plan.guesses) == ({"seal"}, 0, ())
+        assert (mechanisms(made), made.status) == ({"seal"}, 0)
 
 
 def test_a_post_is_delivered_if_the_mutes_are_endless():
@@ -411,7 +405,7 @@ def test_a_checkout_buys_only_what_was_added_before_the_end(line, end):
 
 def test_a_checkout_is_asked_about_until_all_its_tables_end():
     (question,) = coordinate(cluster_of(CHECKOUT, line=FINITE, cashier=NOTED)).plan.questions
-    assert question.lines == ('assume("finite", put)',)
+    assert question.lines[0] == 'assume("finite", put)'
 
 
 BUYS = "c(x, k, v) <~ paid(_, k) & seen(k, v) & notin(gone(k, v)) & cashiers(x)"

@@ -34,7 +34,7 @@ from bloomish.analysis.report.plan_report import render as rendered
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import TextWriter
 from bloomish.runtime.node.recovery.failures import UnrecoverableTick
-from tests.analysis.coordination.sample import sampled
+from tests.analysis.coordination.sample import as_copies, sampled
 from tests.analysis.coordination.turns import (
     TOUCHED,
     NeverAtRest,
@@ -257,7 +257,7 @@ class Anything(Program):
 
 def keys(target: Checkable) -> set[str]:
     """Return the keys of all commands, as text."""
-    made = coordinate(target, nodes=3, log="sequencer")
+    made = coordinate(as_copies(target, 3), log="sequencer")
     rules = [rule for role in made.deployed.deployment.roles for rule in role.program.rules]
     write = TextWriter()
     return {write.expr(rule.args[1]) for rule in rules if rule.head == TOUCHED}

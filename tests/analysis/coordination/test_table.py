@@ -7,6 +7,7 @@ import pytest
 from bloomish import coordinate
 from bloomish.analysis.coordination.decisions import table
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
+from tests.analysis.coordination.sample import as_copies
 from tests.analysis.mutants import mutant
 from tests.analysis.streams.generator import generated
 from tests.programs.decisions import target
@@ -75,7 +76,7 @@ def test_an_order_stays_beside_a_refused_rule():
 
 @pytest.mark.slow
 def test_no_order_undoes_a_seal():
-    made = coordinate(mutant(892), nodes=2, log="contract")
+    made = coordinate(as_copies(mutant(892), 2), log="contract")
     (refusal,) = made.plan.refusals
     assert made.runs and "the rows for which `complete_1` waits" in refusal.why
 
@@ -83,7 +84,9 @@ def test_no_order_undoes_a_seal():
 @pytest.mark.slow
 def test_a_second_seal_may_take_an_input_that_another_rule_reads():
     made = coordinate(mutant(777), log="contract")
-    assert made.status == 0 and [one.mechanism for one in made.plan.insertions] == ["seal"] * 2
+    assert (
+        made.after.status == 0 and [one.mechanism for one in made.plan.insertions] == ["seal"] * 2
+    )
 
 
 @pytest.mark.slow

@@ -10,7 +10,6 @@ from bloomish.analysis.coordinate import make_request, plan_data
 from bloomish.analysis.report.plan_report import render
 from bloomish.runtime.simulation.coordinated.load_with_original import (
     attach_original,
-    guesses_of,
     verdicts_of,
 )
 from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
@@ -58,7 +57,9 @@ class Shop:
         deployed = spoil(made.deployed) if spoil else made.deployed
         spec = TargetSpec("shop", coordinate=True)
         world = JudgedWorld(
-            attach_original(self.cluster, deployed, verdicts_of(made), spec, (), guesses_of(made))
+            attach_original(
+                self.cluster, deployed, verdicts_of(made), spec, (), made.plan.unwritten_lines
+            )
         )
         for number, row in enumerate(rows, 1):
             world.at(number * SECOND // 8, world.insert, "client-0", name, [row])
@@ -88,7 +89,7 @@ STATED = {
 @pytest.mark.parametrize("name", STATED)
 def test_the_vote_is_no_exactly_if_a_refuse_rule_matches(name):
     shop = Shop(f"{STATED[name]}; gone(k, v) <+ a.refused(_, k, v, _)")
-    assert shop.made.status == 0 and not (shop.plan.guesses or shop.plan.warnings)
+    assert shop.made.status == 0 and not shop.plan.warnings
     assert "vote Wire.a: bank votes no if a.refuse_1" in shop.text
     world, objections = shop.play((1, 6), (1, 7), (9, 1), (2, 10))
     assert sorted(world.rows("store-0", "noted")) == [(1, 6), (2, 10)]
@@ -233,7 +234,7 @@ def test_writes_at_two_nodes_are_a_question_with_two_answers(name):
     messages, vote = shop.plan.questions
     together, apart = messages.lines
     assert (together, apart) == (f'assume("together", {names})', f'assume("apart", {names})')
-    assert shop.made.status == 1 and "class Client" in messages.fix and not shop.plan.guesses
+    assert shop.made.status == 1 and "class Client" in messages.fix
     stated = Shop(f"{bank}; {vote.lines[0]}", together, client=client)
     assert stated.made.status == 0 and stated.made.steps == shop.made.steps
     separate = Shop(bank, apart, client=client)
@@ -271,7 +272,7 @@ def test_the_plan_asks_whether_one_firing_is_one_transaction(line):
 @pytest.mark.parametrize("client", [ORDERS, VIEWED], ids=["direct", "through a view"])
 def test_per_gives_each_value_a_transaction(client):
     shop = Shop(REFUSING, PER_KEY, client=client)
-    assert shop.made.status == 0 and not (shop.plan.guesses or shop.plan.warnings)
+    assert shop.made.status == 0 and not shop.plan.warnings
     world, objections = shop.play((1, 5), (3, 5))
     assert world.rows("store-0", "noted") == [(1, 5)] and not objections
 

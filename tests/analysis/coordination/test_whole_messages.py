@@ -130,9 +130,8 @@ def test_rows_that_may_meet_take_turns(name):
     server, client, values, rows = TURNS[name]
     program = cluster(server, client)
     made = coordinate(program)
-    assert made.strict_status == 0 and not made.whole
-    if name != "one row raises":
-        assert not made.plan.guesses
+    assert made.status == (name == "one row raises") and not made.whole
+    if not made.status:
         assert rows_after(program, "other", values) == rows
 
 
@@ -161,16 +160,16 @@ def test_a_forced_mechanism_asks_instead():
     assert "`fifo=True`" in question.fix and not made.whole
 
 
-def test_turns_that_nothing_proves_are_a_printed_guess():
+def test_turns_that_nothing_proves_are_a_question():
     flush = (
         "other(k, v) <+- send(_, n) & each(v, n, position=k); "
         "other(k, v) <- beat(_) & other(k, v); a(x, k, v) <~ beat(_) & other(k, v) & servers(x)"
     )
     writes = "value(k, v) <+- a(_, k, v)"
     made = coordinate(cluster(writes, flush))
-    (guess,) = made.plan.guesses
-    assert "take turns" in guess.question and made.strict_status == 0
-    assert not coordinate(cluster(f"{writes}; {guess.taken.line}", flush)).plan.guesses
+    (question,) = made.plan.questions
+    assert "take turns" in question.text
+    assert coordinate(cluster(f"{writes}; {question.lines[0]}", flush)).status == 0
 
 
 def test_the_plan_asks_if_no_row_of_a_message_may_be_taken():

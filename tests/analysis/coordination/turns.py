@@ -14,6 +14,7 @@ from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
 from bloomish.runtime.node.recovery.failed_tick import TickRecovery
 from bloomish.runtime.node.replica.log_discovery import skip_inputs
+from tests.analysis.coordination.sample import as_copies
 from tests.analysis.mutants import some_value
 
 NODE = "node-0"
@@ -58,7 +59,7 @@ def ordered(target: Checkable) -> list[Ordered]:
 
     If the target still needs coordination then, its results depend on chance anyway.
     """
-    made = coordinate(target, log="sequencer", nodes=2)
+    made = coordinate(as_copies(target, 2), log="sequencer")
     if any(verdict.word == "needs coordination" for verdict in made.after.verdicts):
         return []
     deployed = made.deployed

@@ -64,7 +64,7 @@ def test_a_rule_for_channels_holds_unless_an_option_misses_it(rule):
 def full_plan(program, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(repeated_channels.RepeatedChannels, "_proved", lambda *_: {})
-        patch.setattr(repeated_channels.RepeatedChannels, "_guessed", lambda *_: set())
+        patch.setattr(repeated_channels.RepeatedChannels, "_worth_asking", lambda *_: set())
         patch.setattr(channel_choices, "may_arrive_in_any_order", lambda *_: False)
         patch.setattr(retry_suppression, "find_retries", lambda _: [])
         made = coordinate(program.cluster())

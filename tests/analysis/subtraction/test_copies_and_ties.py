@@ -119,7 +119,7 @@ def test_a_plan_says_so_if_the_order_before_a_sharded_log_matters(rules, depends
     a(x, k, v) <~ put(k, v) & servers(x); b(x, k, v) <~ drop(k, v) & servers(x)
 """
     made = coordinate(Case("", text, {}).cluster(), shards=2)
-    assert any("unordered" in line for line in made.plan.dropping_guesses) == depends_on_order
+    assert any(one.kind == "unordered" for one in made.plan.questions) == depends_on_order
 
 
 @pytest.mark.parametrize("option", ["", ", fifo=True"])

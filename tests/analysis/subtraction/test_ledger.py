@@ -1,4 +1,4 @@
-"""What a plan keeps by default, what it guesses, and what it asks."""
+"""What a plan keeps by default, and what it asks."""
 
 import json
 
@@ -89,7 +89,7 @@ LOCK = """  server:
 @pytest.mark.parametrize("restarted", [None, "client-0", "server-0"])
 def test_a_late_retry_does_not_take_a_released_lock_again(restarted):
     made = planned(LOCK)
-    assert entries(made, "Wire.a") == entries(made, "Wire.answer") == [("lossy", "guessed")]
+    assert entries(made, "Wire.a") == entries(made, "Wire.answer") == [("lossy", "asked")]
     faults = [MessageFault("duplicate", "client-0", "server-0", 1, 4 * SECOND)]
     faults += [NodeFault("restart", restarted, 3 * SECOND, 4 * SECOND)] * bool(restarted)
     inserts = [(0.1, "client-0", "put", (1, 1)), (2.5, "client-0", "drop", (1, 1))]
@@ -132,7 +132,7 @@ NOT_LOSSY = {
 def test_a_timer_whose_rows_all_count_gets_no_lossy_channel(name):
     made = planned(TIMED.format(*NOT_LOSSY[name]))
     assert entries(made, "Wire.a")[0] in [("FIFO", "full"), ("durable", "any order")]
-    assert not made.plan.dropping_guesses
+    assert all(one.basis != "asked" for one in made.plan.ledger)
 
 
 def test_a_late_copy_of_a_reset_does_not_undo_other_messages():
@@ -140,7 +140,7 @@ def test_a_late_copy_of_a_reset_does_not_undo_other_messages():
     text = TIMED.format(resetting, "a(x, 0, 0) <~ beat(_) & servers(x)")
     assert entries(planned(text), "Wire.a") == [("plain", "for ever")]
     text = text.replace(resetting, f"{resetting}; value(k, n + v) <+- put(k, v) & value(k, n)")
-    assert entries(planned(text), "Wire.a") == [("lossy", "guessed")]
+    assert entries(planned(text), "Wire.a") == [("lossy", "asked")]
 
 
 def test_a_job_for_a_poll_is_kept_although_the_poll_may_be_lost():
@@ -154,7 +154,7 @@ def test_a_job_for_a_poll_is_kept_although_the_poll_may_be_lost():
     a(x, 0, 0) <~ beat(_) & servers(x)
     noted(k, v) <= answer(_, k, v)
 """)
-    assert entries(made, "Wire.a") == [("lossy", "guessed")]
+    assert entries(made, "Wire.a") == [("lossy", "asked")]
     assert entries(made, "Wire.answer")[0][0] in ("FIFO", "durable")
 
 
@@ -310,23 +310,22 @@ VIEW = "known = scratch(k=int, v=int); known({}) <= value(k, v); "
 
 
 @pytest.mark.parametrize(
-    ("rule", "questions", "guesses"),
+    ("rule", "questions"),
     [
-        ("noted(k, n) <+ b(_, k, _) & value(k, n)", 0, 0),
-        ("noted(k, n) <+ b(_, k, _) & value(k + 1, n)", 1, 0),
-        ("noted(k, n) <+ b(_, k, _) & value(y, n) & (y != k)", 1, 0),
-        ("noted(k, n) <+ b(_, k, v) & value(v, n)", 1, 0),
-        ("value(v, n) <- b(_, _, v) & value(v, n)", 1, 0),
-        (VIEW.format("k, v") + "noted(k, n) <+ b(_, k, _) & known(k, n)", 0, 0),
-        (VIEW.format("v, k") + "noted(k, n) <+ b(_, k, _) & known(k, n)", 1, 0),
-        ("done(k, n) <= b(_, k, _) & value(k + 1, n)", 0, 1),
+        ("noted(k, n) <+ b(_, k, _) & value(k, n)", 0),
+        ("noted(k, n) <+ b(_, k, _) & value(k + 1, n)", 1),
+        ("noted(k, n) <+ b(_, k, _) & value(y, n) & (y != k)", 1),
+        ("noted(k, n) <+ b(_, k, v) & value(v, n)", 1),
+        ("value(v, n) <- b(_, _, v) & value(v, n)", 1),
+        (VIEW.format("k, v") + "noted(k, n) <+ b(_, k, _) & known(k, n)", 0),
+        (VIEW.format("v, k") + "noted(k, n) <+ b(_, k, _) & known(k, n)", 1),
+        ("done(k, n) <= b(_, k, _) & value(k + 1, n)", 1),
     ],
 )
-def test_a_pool_is_two_routes_if_a_row_uses_another_key(rule, questions, guesses):
+def test_a_pool_is_two_routes_if_a_row_uses_another_key(rule, questions):
     text = QUESTIONS["a pool that the value chooses"][0].replace("v % 2", "k % 2")
     made = planned(text.replace("  store:\n", f"  store:\n    {rule}\n"))
     assert [question.kind for question in made.plan.questions] == ["two routes"] * questions
-    assert made.plan.dropping_guesses == ['assume("unordered", Wire.b)'] * guesses
 
 
 @pytest.mark.parametrize("onward", ["ranks((k + 1) % 3, x)", "ranks(n, here) & ranks(n + 1, x)"])
@@ -335,18 +334,17 @@ def test_a_chain_of_copies_is_one_route(onward):
 
 
 @pytest.mark.parametrize(
-    ("onlooker", "questions"),
+    "onlooker",
     [
-        ("noted(k, v) <+ ask(k, _) & gone(k, v) & notin(seen(k, _))", ["two routes"]),
-        ("noted(k, sum_(v)) <+ ask(k, _) & gone(k, _) & seen(k, v)", ["two routes"]),
-        ("done(k, v) <= ask(k, _) & gone(k, v) & notin(seen(k, _))", []),
+        "noted(k, v) <+ ask(k, _) & gone(k, v) & notin(seen(k, _))",
+        "noted(k, sum_(v)) <+ ask(k, _) & gone(k, _) & seen(k, v)",
+        "done(k, v) <= ask(k, _) & gone(k, v) & notin(seen(k, _))",
     ],
 )
-def test_a_plan_names_two_routes_if_a_third_rule_sees_a_state_between_them(onlooker, questions):
+def test_a_plan_names_two_routes_if_a_third_rule_sees_a_state_between_them(onlooker):
     store = f"  store:\n    seen(k, v) <+ b(_, k, v); gone(k, v) <+ c(_, k, v); {onlooker}\n"
     made = planned(store + RELAY + WRITER.format("relays(x)", DELETING))
-    assert [question.kind for question in made.plan.questions] == questions
-    assert questions or made.plan.dropping_guesses == ['assume("unordered", Wire.b, Wire.c)']
+    assert [question.kind for question in made.plan.questions] == ["two routes"]
 
 
 FLUSH = """  server:
@@ -369,10 +367,10 @@ def test_a_message_that_may_overwrite_a_key_twice_is_a_question():
         assert not planned(text).plan.questions
 
 
-def test_two_routes_that_only_decide_a_key_conflict_are_a_printed_guess():
+def test_two_routes_that_only_decide_a_key_conflict_are_a_question():
     store = "  store:\n    value(k, v) <+ b(_, k, v); value(k, v) <+ c(_, k, v)\n"
     made = planned(store + RELAY + WRITER.format("relays(x)", DELETING))
-    assert (made.status, made.plan.dropping_guesses) == (0, ['assume("unordered", Wire.b, Wire.c)'])
+    assert [one.lines for one in made.plan.questions] == [('assume("unordered", Wire.b, Wire.c)',)]
 
 
 def test_additions_may_take_two_routes():
@@ -429,12 +427,11 @@ def test_the_ledger_has_each_channel_arrival_and_vote():
     assert len(render(made).splitlines()) <= 30 < len(render(made, details=True).splitlines())
 
 
-def test_strict_fails_on_a_guess_until_its_line_is_written():
+def test_one_question_asks_about_a_retry_and_its_answer():
     made = planned(LOCK)
-    assert (made.status, made.strict_status) == (0, 1)
-    assert "guessed   Wire.a, Wire.answer: a row may be lost" in render(made)
-    stated = planned(f'{LOCK}    assume("lossy", a, answer)\n')
-    assert stated.strict_status == 0 and "guessed" not in render(stated)
+    assert [one.lines for one in made.plan.questions] == [('assume("lossy", a, answer)',)]
+    assert made.status == 1 and "`fifo=True`" in render(made)
+    assert planned(f'{LOCK}    assume("lossy", a, answer)\n').strict_status == 0
 
 
 def test_a_channel_that_keeps_its_rows_cannot_be_lossy():
@@ -442,7 +439,7 @@ def test_a_channel_that_keeps_its_rows_cannot_be_lossy():
         planned('  server:\n    done(k, v) <= d(_, k, v)\n    assume("lossy", d)\n')
 
 
-def test_a_plan_does_not_warn_of_replicas_that_it_has_guessed_to_vary():
+def test_a_plan_does_not_warn_of_replicas_about_which_it_asks():
     made = planned("""  cache * 2:
     seen(k, v) <+ ask(k, v)
     seen(k, v) <- seen(k, v) & value(k, _)
@@ -451,11 +448,11 @@ def test_a_plan_does_not_warn_of_replicas_that_it_has_guessed_to_vary():
     other(k, v) <+- put(k, v)
     a(x, k, v) <~ put(k, v) & caches(x)
 """)
-    assert made.plan.guesses[0].taken.line.startswith('assume("varies"')
+    assert [one.kind for one in made.plan.questions] == ["copies"]
     assert not as_data(made)["warnings"]
 
 
-def test_a_log_needs_no_guess_for_the_order_of_a_client():
+def test_a_log_needs_no_line_for_the_order_of_a_client():
     text = """  server * 3:
     assume("copies", value)
     value(k, v) <+- a(_, k, v)

@@ -142,11 +142,9 @@ def test_the_plan_inserts_nothing_and_the_judge_agrees(replica):
     assert run(["sim", file, "--coordinate", "--seeds", "10"]) == 0
 
 
-def test_a_guess_does_not_call_an_accepted_race_proved(replica):
+def test_an_accepted_race_gets_no_log_and_no_question(replica):
     planned = coordinate(replica(*OVERWRITES, LINE))
-    assert [guess.why for guess in planned.plan.guesses] == [
-        "you accept the races that it leads to"
-    ]
+    assert not planned.plan.questions
     assert not any(insertion.has_log for insertion in planned.plan.insertions)
 
 

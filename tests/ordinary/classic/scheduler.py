@@ -45,6 +45,7 @@ class Worker(Wire):
 
     Wire.pulse(to, here) <~ beat(_) & schedulers(to)
     Wire.finish(to, here, job, n * n) <~ Wire.start(_, job, n) & schedulers(to)
+    assume("lossy", Wire.pulse, Wire.start, Wire.finish)
 
 
 class Client(Wire):

@@ -3,6 +3,8 @@
 Expected (model-labelled): nothing. The archives hold growing sets, the acks form a growing set,
 and the retry is idempotent. Stopping the retries early or late changes no quorum.
 """
+
+from bloomish import assume
 from bloomish import (
     Address, Cluster, Key, Program, SetUnion, _, channel, here, input, notin, output, periodic,
     roster, scratch, size, table, variables,
@@ -31,12 +33,14 @@ class Buoy(Wire):
     safe(i) <= acks(i, w) & (size(w) >= 2)
     stored <= safe
     Wire.up(s, here, i, t) <~ retry(_) & sample(i, t) & notin(safe(i)) & satellites(s)
+    assume("lossy", Wire.up)
 
 
 class Satellite(Wire):
     archives = roster("archive")
 
     Wire.down(a, b, i, t) <~ Wire.up(_, b, i, t) & archives(a)
+    assume("idempotent", Wire.down, Wire.ack)
 
 
 class Archive(Wire):

@@ -3,6 +3,8 @@
 Expected (model-labelled): nothing. Maxima merge, the timer repeats what is lost, and a
 threshold on a maximum is monotone. The siren only collects a set.
 """
+
+from bloomish import assume
 from bloomish import (
     Address, Cluster, Key, Max, Program, _, channel, here, input, output, periodic, roster, table,
     variables,
@@ -27,6 +29,7 @@ class Station(Wire):
     peak(d, v) <= Wire.gossip(_, d, v)
     Wire.gossip(p, d, v) <~ beat(_) & peak(d, v) & peers(p) & (p != here)
     Wire.storm(p, d) <~ beat(_) & peak(d, v) & (v >= 90) & sirens(p)
+    assume("lossy", Wire.storm)
 
 
 class Siren(Wire):

@@ -30,6 +30,7 @@ class Pump(Wire):
     current(argmax(speed, by=serial)) <= settings(serial, speed)
     Wire.switched(to, here, serial) <~ switch(serial, _) & monitors(to)
     Wire.beat(to, here, speed) <~ pulse(_) & current(speed) & (speed > 0) & monitors(to)
+    assume("lossy", Wire.beat)
 
 
 class Monitor(Wire):

@@ -49,6 +49,7 @@ class Workstation(Wire):
     running(seat) <- close(seat)
     Wire.heartbeat(to, here, seat) <~ beat(_) & running(seat) & servers(to)
     Wire.ping(to, here) <~ probe(to)
+    assume("lossy", Wire.heartbeat)
 
 
 cluster = Cluster(server=Server * 3, workstation=Workstation * 3)

@@ -3,6 +3,8 @@
 Expected (model-labelled): a queue at the station. A standing rule sends the join of two tables. The
 boards keep all versions, and show the newest, so they need nothing.
 """
+
+from bloomish import assume
 from bloomish import (
     Address, Cluster, Key, Program, _, argmax, channel, here, input, notin, output, roster, table,
     variables,
@@ -27,6 +29,7 @@ class Station(Wire):
     Wire.news(board, train, version, platform) <~ (
         followers(board, train) & platforms(train, version, platform)
     )
+    assume("lossy", Wire.news)
 
 
 class Board(Wire):

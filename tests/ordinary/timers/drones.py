@@ -29,6 +29,8 @@ class Drone(Program):
     swarm(drone, number, charge) <+- (
         gossip(_, drone, number, charge) & swarm(drone, known, _) & (number > known)
     )
+    assume("unordered", gossip)
+    assume("lossy", gossip)
 
 
 cluster = Cluster(drone=Drone * 3)

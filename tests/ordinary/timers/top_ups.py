@@ -3,6 +3,8 @@
 Expected (model-labelled): a queue at the office, and one at each kiosk. The retries share a FIFO
 channel with the first attempts, but do not pile up on it.
 """
+
+from bloomish import assume
 from bloomish import (
     Address, Cluster, Key, Program, _, channel, here, input, notin, now, output, periodic, roster,
     scratch, table, variables,
@@ -45,6 +47,7 @@ class Kiosk(Wire):
     )
     receipt(id) <= Wire.done(_, id) & pending(id, _, _, _)
     pending(id) <- Wire.done(_, id)
+    assume("idempotent", Wire.top_up)
 
 
 cluster = Cluster(office=Office, kiosk=Kiosk * 2)

@@ -84,6 +84,8 @@ class MessagePaths:
     def __init__(self, system: AnalysisGraph, logs: Logs | None = None) -> None:
         self.system = system
         self._logs = logs or {}
+        self.soft_tables: set[str] = set()
+        """The tables beside these logs.  `ReplicationAnalysis` notes them here."""
         self.known = CollectionFacts(system)
         self._repetition = RetransmissionAnalysis(system)
         self.runs: list[list[Visit]] = []

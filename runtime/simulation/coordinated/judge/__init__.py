@@ -1,11 +1,11 @@
 """The judge: does a run keep the guarantees of `docs/reference/guarantees.md`?
 
-The judge reads the original rules, the author's lines, the plan's guesses, and the rows that the
+The judge reads the original rules, the lines that the plan follows, and the rows that the
 rules of each node took.  It does not know what was inserted, or where.  Wherever a run departs from
 the guarantees, the judge runs the original rules to see whether that makes a difference.
 
 - `observations.py`: what the judge sees of a run, and what it says.
-- `author_intent.py`: the lines and guesses, such as which tables are copies.
+- `author_intent.py`: these lines, such as which tables are copies.
 - `triggered_rules.py`: which rules a row can fire at a role.
 - `serial_run.py`: a node of the original takes the same rows one at a time.
 - `input_row_tracking.py`: follows each input row through these steps.  Copies are one node here.

@@ -1,4 +1,4 @@
-"""What the author means: the `assume` lines, and the guesses of the plan where there is no line."""
+"""What the author means: the `assume` lines, also those that a plan infers or asks for."""
 
 import re
 from collections.abc import Iterable, Mapping, Set
@@ -6,21 +6,21 @@ from collections.abc import Iterable, Mapping, Set
 from bloomish import ir
 from bloomish.runtime.simulation.coordinated.judge.observations import ObservedMessage, wire_name
 
-GuessedLines = Iterable[tuple[str, str]]
-"""Each guess of a plan as its role, and the line that the plan has taken."""
+UnwrittenLines = Iterable[tuple[str, str]]
+"""Each line that a plan follows although the author has not written it, after its role."""
 
 
 class AuthorIntent:
     """The lines of each role.
 
-    `forced` is the value of `--with`.  Such a plan prints no guesses, so the judge must allow for
+    `forced` is the value of `--with`.  Such a plan infers no lines, so the judge must allow for
     each answer.
     """
 
     def __init__(
         self,
         programs: Mapping[str, ir.Program],
-        guesses: GuessedLines = (),
+        unwritten: UnwrittenLines = (),
         forced: str = "",
         whole_wires: Set[str] = frozenset(),
         sharded_roles: Set[str] = frozenset(),
@@ -35,7 +35,7 @@ class AuthorIntent:
             role: [(line.kind, set(line.collections)) for line in program.intents]
             for role, program in programs.items()
         }
-        for role, line in guesses:
+        for role, line in unwritten:
             kind, *names = re.findall(r"[\w.]+", line.removeprefix("assume"))
             self._lines[role].append((kind, {self._resolve(role, name) for name in names}))
         self.transactions = {role: self._transactions_of(role) for role in programs}
@@ -50,7 +50,10 @@ class AuthorIntent:
             for channel in program.collections
             if line.per and channel.name in line.collections
         }
-        self.lossy_wires = set[str]().union(*self._wires_in(programs, "lossy"))
+        self.lossy_wires = set[str]().union(
+            *self._wires_in(programs, "lossy"), *self._wires_in(programs, "idempotent")
+        )
+        """The channels that may lose a row.  The judge cannot tell a retry from a first attempt."""
         self.unordered = self._wires_in(programs, "unordered")
         """The wire names of each `unordered` line."""
 

@@ -36,6 +36,7 @@ from bloomish.runtime.simulation.coordinated.judge.later_firings import (
 )
 from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, ObservedMessage
 from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step
+from bloomish.runtime.simulation.coordinated.judge.soft_replies import SoftReplies
 
 MOST_HOPS = 3
 """How far the judge follows what a lost message would have sent."""
@@ -195,6 +196,7 @@ class LossFinder:
         self._is_lossless = is_lossless
         self._healed_at = healed_at
         self._transactions = transactions
+        self._soft_replies = SoftReplies(run)
         self._backlogs: Counter[str] = Counter()
         for message, traffic, _ in run.received:
             self._backlogs[message.receiver] += len(traffic.sendings)
@@ -256,6 +258,7 @@ class LossFinder:
         """Return the sendings of a row that must arrive."""
         source = node.rules.sources[message.wire]
         due = [sending for sending in traffic.sendings.values() if sending.is_due]
+        due = [sending for sending in due if not self._soft_replies.is_replaced(sending)]
         if traffic.is_free or traffic.is_lossy:
             return due[:1] if source.durable and not traffic.is_lossy else []
         if traffic.timed and traffic.is_standing:
@@ -332,7 +335,7 @@ class LossFinder:
         node = run.nodes.get(message.receiver)
         if node is None or message.wire not in node.rules.sources:
             return ""
-        if run.intent.forced == "2pc":  # without guesses, any message may have been aborted
+        if run.intent.forced == "2pc":  # without lines, any message may have been aborted
             return ""
         is_own = message == sending.message
         if not is_own and message.wire in run.intent.lossy_wires:

@@ -29,7 +29,7 @@ The judge also passes these cases, without saying so:
 - After a message was lost, it accepts a row that is missing only from an output, if copies have
   sent it without needing an order.
 - It does not compare the rows of copies in which each node names itself.
-- With `--with`, the plan has no guesses.  Only the author's lines then say what copies and
+- With `--with`, the plan infers nothing.  Only the author's lines then say what copies and
   transactions are.
 - It follows a lookup to a final output through views and messages, but not through a table.
 - The results of a seal are not compared if a client inserts a row after it has announced its end.
@@ -68,6 +68,7 @@ from bloomish.runtime.simulation.coordinated.judge.observations import (
     wire_name,
 )
 from bloomish.runtime.simulation.coordinated.judge.serial_run import CannotJudge, SerialNode
+from bloomish.runtime.simulation.coordinated.judge.soft_replies import SoftReplies
 from bloomish.runtime.simulation.coordinated.judge.timer_rate_checks import (
     find_fast_timers,
     find_slow_timers,
@@ -201,6 +202,7 @@ class Judge:
             yield from find_fast_timers(node, conditions.seconds)
         yield from find_surplus(run)
         yield from find_confused_signers(run)
+        yield from SoftReplies(run).find_mixed()
         yield from find_overtaking(run)
         yield from find_early_results(run)
         if conditions.has_right_clocks:

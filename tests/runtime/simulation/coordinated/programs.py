@@ -202,7 +202,7 @@ class _Composer:
             mechanism = "fifo"
         for role in self.roles():
             if not self.is_basic and self.flow.random() < 0.2:
-                self.features.add("guessed")
+                self.features.add("unstated")
                 continue
             self.state_tables(role)
             self.state_messages(role)

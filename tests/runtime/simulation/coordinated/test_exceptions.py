@@ -28,7 +28,7 @@ ADDING = "value <= [(0, 0)]; value(k, n + v) <+- c(_, k, v) & value(k, n)"
 RANKS = "rank = scratch(n=Key(int), x=Address); rank(index(x), x) <= relays(x)"
 
 
-def judged(text, fifo="", lossy="", guesses=()):
+def judged(text, fifo="", lossy="", unwritten=()):
     """Return a cluster whose plan only makes some channels FIFO or lossy."""
 
     @planted.in_collections
@@ -39,7 +39,7 @@ def judged(text, fifo="", lossy="", guesses=()):
 
     original = Case("", text, {}).cluster()
     spec = TargetSpec("judged", coordinate=True)
-    return attach_original(original, plan(original.compile()), [], spec, guesses=guesses)
+    return attach_original(original, plan(original.compile()), [], spec, unwritten=unwritten)
 
 
 def objections(text, seeds, faults, **plan):
@@ -192,7 +192,7 @@ def test_only_a_crash_or_a_line_lets_a_row_be_lost(server):
     assert played(direct(server), DROPPED).startswith("lost: Wire.c")
     assert not played(direct(server), DROPPED, fifo="c")
     assert not played(
-        direct(server), DROPPED, lossy="c", guesses=[("client", 'assume("lossy", Wire.c)')]
+        direct(server), DROPPED, lossy="c", unwritten=[("client", 'assume("lossy", Wire.c)')]
     )
     assert bool(played(direct(server), CRASHED)) == (server in (FINAL, STORING))
 
@@ -211,11 +211,11 @@ def test_a_crash_may_lose_the_answer_to_a_read_but_not_to_a_write():
 
 def test_a_lossy_row_must_not_come_late():
     inserts = "0.2 put", "1.5 drop"
-    guesses = [("client", 'assume("lossy", a)')]
+    unwritten = [("client", 'assume("lossy", a)')]
     for fault in ("delay", "duplicate"):
         late = f"{fault} client-0>server-0#1 +2.0"
-        assert "overtaken: value" in played(FILLED, late, inserts, fifo="c", guesses=guesses)
-        assert not played(FILLED, late, inserts, fifo="c", lossy="a", guesses=guesses)
+        assert "overtaken: value" in played(FILLED, late, inserts, fifo="c", unwritten=unwritten)
+        assert not played(FILLED, late, inserts, fifo="c", lossy="a", unwritten=unwritten)
 
 
 def test_a_standing_row_must_be_repeated():

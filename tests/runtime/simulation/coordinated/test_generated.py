@@ -19,7 +19,7 @@ FEATURES = {
     *("plain", "durable", "fifo", "durable_table", "volatile_table", "show", "answer", "next_tick"),
     *("receipt", "lease", "draw", "sweep", "divide", "failing_view", "final", "sent_total"),
     *("copies", "varies", "some copies", "together", "apart", "relay", "renamed", "equal rows"),
-    *("keyed channel", "guessed", "reply", "reaction", "client state", "gateway"),
+    *("keyed channel", "unstated", "reply", "reaction", "client state", "gateway"),
     *("two_routes", "flushed", "retried", "standing", "timer", "numbered_firing"),
     *("value test", "counter", "tested signer", "final lookup", "timed final"),
     *("refuse", "refused", "per", "replaced_list", "summed_list"),
@@ -89,7 +89,7 @@ ONCE_BLAMED = {
 )
 @pytest.mark.parametrize("name", ONCE_BLAMED)
 def test_a_right_plan_raises_no_alarm(name):
-    assert outcome(ONCE_BLAMED[name]).kind == "passed"
+    assert outcome(ONCE_BLAMED[name], answered=True, prefer=["copies"]).kind == "passed"
 
 
 @pytest.mark.slow
@@ -97,7 +97,7 @@ def test_a_right_plan_raises_no_alarm(name):
     ("seed", "words"), [(20288, "must change all copies"), (30042, "writes its own address")]
 )
 def test_copies_that_differ_leave_a_need_open(seed, words):
-    _, _, made = with_answers(generated(seed), seed)
+    _, _, made = with_answers(generated(seed), seed, prefer=["copies"])
     assert made.status == 1 and any(words in need.what for need in made.open_needs)
 
 

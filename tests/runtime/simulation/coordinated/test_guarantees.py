@@ -13,7 +13,6 @@ from bloomish.runtime.simulation.coordinated import judge
 from bloomish.runtime.simulation.coordinated.liveness_checks import needless_waits
 from bloomish.runtime.simulation.coordinated.load_with_original import (
     attach_original,
-    guesses_of,
     verdicts_of,
 )
 from bloomish.runtime.simulation.random import multi_seed_report
@@ -107,7 +106,9 @@ def summary(
     made = coordinate(target, mechanism)
     spec = TargetSpec("judged", coordinate=True, mechanism=mechanism)
     deployed = spoil(made.deployed)
-    cluster = attach_original(target, deployed, verdicts_of(made), spec, guesses=guesses_of(made))
+    cluster = attach_original(
+        target, deployed, verdicts_of(made), spec, unwritten=made.plan.unwritten_lines
+    )
     inserts = [
         Insert(SECOND // 2 + n * pause, f"client-{n // 2 % 2}", "put", (row(n),)) for n in range(12)
     ]
@@ -267,10 +268,9 @@ def test_an_order_must_be_kept_through_a_relay():
     assert objection(one_cache, spoil=planted.no_channel_is_fifo).startswith("overtaken: value")
 
 
-def test_a_row_that_expires_in_the_next_tick_records_no_swap(monkeypatch):
-    """Rows for two keys pass two relays. Without the plan's guess, the judge compares them."""
-    monkeypatch.setattr(trials, "guesses_of", lambda made: [])
-    assert trials.outcome(1329).kind == "passed"
+def test_a_row_that_expires_in_the_next_tick_records_no_swap():
+    """Rows for two keys pass two relays.  The question about them stays open for the judge."""
+    assert trials.outcome(1329, spoil=lambda deployed: deployed).kind == "passed"
 
 
 ONE_SENDER = "  server:\n    {}\n  client * 2:\n    {}\n"
@@ -360,44 +360,36 @@ def test_a_log_must_not_swap_the_rows_of_a_sender(monkeypatch):
     assert found.startswith("overtaken: store")
 
 
-def test_stated_copies_must_be_equal_and_others_get_a_warning(monkeypatch):
+def test_stated_and_inferred_copies_must_be_equal(monkeypatch):
     stated = BOARDS.format('assume("copies", value)')
     assert not objection(stated)
     monkeypatch.setattr(
         "bloomish.analysis.coordination.intent.replicated_tables.TableReplication.needs_log", False
     )
     assert objection(stated).startswith("copies differ: value")
-    unstated = report(BOARDS.format("pass"))
-    assert not unstated["violations"] and '`assume("copies", value)`' in unstated["warnings"][0]
+    assert objection(BOARDS.format("pass")).startswith("copies differ: value")
     assert not report(BOARDS.format('assume("varies", value)'))["warnings"]
 
 
 def test_a_wait_is_needless_only_if_the_author_says_so():
     assert objection(BOARDS.format('assume("varies", value)'), "paxos").startswith("needless wait:")
-    unstated = report(BOARDS.format("pass"))
+    unstated = report(BOARDS.format("pass"), "paxos")
     assert not unstated["violations"] and '`assume("varies", value)`' in unstated["warnings"][0]
-    assert not report(BOARDS.format('assume("copies", value)'))["warnings"]
-
-
-def test_a_wait_for_guessed_copies_gets_a_warning_although_another_table_varies():
-    found = report(BOARDS.format('assume("varies", other)\n    other <= [(0, 0)]'))
-    assert not found["violations"]
-    assert any('Write `assume("copies", value)`' in text for text in found["warnings"])
+    assert not report(BOARDS.format("pass"))["warnings"]
 
 
 @pytest.mark.parametrize(
     ("apart", "is_open"), [("a, b", True), ("a", False), ("put, a", False), ("put, a, b", False)]
 )
-def test_a_wait_for_a_guessed_transaction_is_needless_only_if_a_line_separates_it(apart, is_open):
+def test_a_wait_for_an_unstated_transaction_is_needless_only_if_a_line_separates_it(apart, is_open):
     def cluster(line):
         return Case("", FIRST_WINS.format(line), {}).cluster()
 
     made = coordinate(cluster("pass"))
     stated = cluster(f'assume("apart", {apart})')
     spec = TargetSpec("judged", coordinate=True)
-    judged = attach_original(stated, made.deployed, [], spec, guesses=guesses_of(made))
-    [(_, lines)] = needless_waits(judged)
-    assert bool(lines) == is_open
+    judged = attach_original(stated, made.deployed, [], spec, unwritten=made.plan.unwritten_lines)
+    assert [lines for _, lines in needless_waits(judged)] == [""] * (not is_open)
     unexplained = attach_original(stated, made.deployed, [], spec)
     assert [lines for _, lines in needless_waits(unexplained)] == [""]
 
@@ -405,5 +397,4 @@ def test_a_wait_for_a_guessed_transaction_is_needless_only_if_a_line_separates_i
 def test_a_plan_says_that_the_rows_of_a_replica_may_change_places_before_another_log():
     """A timer at one forced log sends `say6`, and the first row of a key wins at another."""
     made = coordinate(trials.cluster_in(generated(1797).text), "paxos")
-    guessed = {entry.subject for entry in made.plan.ledger if entry.assumes("unordered")}
-    assert "Wire.say6" in guessed
+    assert "Wire.say6" in {one.subject for one in made.plan.ledger if one.assumes("unordered")}

@@ -33,7 +33,6 @@ from bloomish.cli.sim import sim
 from bloomish.runtime.node.step import runtime_rules
 from bloomish.runtime.simulation.coordinated.load_with_original import (
     attach_original,
-    guesses_of,
     verdicts_of,
 )
 from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
@@ -178,7 +177,8 @@ def played(name, faults="", spoil=lambda deployed: deployed, lies=False):
     verdicts = [(*one[:3], one[3] and not lies) for one in verdicts_of(made)]
     original, options = CLUSTERS[name]
     spec = TargetSpec(name, coordinate=True, **options)
-    cluster = attach_original(original, spoil(made.deployed), verdicts, spec, (), guesses_of(made))
+    lines = made.plan.unwritten_lines
+    cluster = attach_original(original, spoil(made.deployed), verdicts, spec, (), lines)
     world = JudgedWorld(cluster, planned=parse_schedule(faults, cluster.nodes))
     inserts = [
         Insert((id + 2) // 3 * SECOND // 2 + SECOND // 4, "client-0", "ask", (row,))

@@ -5,7 +5,6 @@ import pytest
 from bloomish import coordinate
 from bloomish.runtime.simulation.coordinated.load_with_original import (
     attach_original,
-    guesses_of,
     verdicts_of,
 )
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
@@ -32,7 +31,7 @@ def test_the_judge_has_no_objection(name):
             made.deployed,
             verdicts_of(made),
             TargetSpec(name),
-            guesses=guesses_of(made),
+            unwritten=made.plan.unwritten_lines,
         )
         for seed, faults in enumerate(("none", "default,restart=2")):
             found = run_seed(SimulationSettings(cluster, parse_rates(faults), ticks=1_000), seed)

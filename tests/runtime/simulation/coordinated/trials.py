@@ -9,7 +9,6 @@ from bloomish.analysis.coordinate import coordinate
 from bloomish.runtime.simulation.coordinated.liveness_checks import needless_waits
 from bloomish.runtime.simulation.coordinated.load_with_original import (
     attach_original,
-    guesses_of,
     verdicts_of,
 )
 from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
@@ -48,14 +47,14 @@ def cluster_in(text):
     return names["cluster"]
 
 
-def with_answers(program, seed):
-    """Answer the questions about transactions at random.  Return the text, cluster and plan."""
-    text, chance = program.text, random.Random(f"answers/{seed}")
+def with_answers(program, seed, prefer=()):
+    """Answer each question at random, or by a kind in `prefer`.  Return text, cluster and plan."""
+    text = program.text
+    of_commits, of_others = random.Random(f"answers/{seed}"), random.Random(f"others/{seed}")
     while True:
         original = cluster_in(text)
         made = coordinate(original, program.mechanism, shards=program.shards)
-        asked = (one for one in made.plan.questions if one.kind in ("transaction", "vote"))
-        question = next((one for one in asked if one.answers), None)
+        question = next((one for one in made.plan.questions if one.answers), None)
         if question is None:
             return text, original, made
         roles = made.deployed.deployment.roles
@@ -63,18 +62,21 @@ def with_answers(program, seed):
         end = text.index("\n\n\n", text.index(f"class {name}("))
         assert question.lines[0] not in text[text.index(f"class {name}(") : end], question
         # The plan has followed the first answer, so it shows whether that one would be refused.
-        line = chance.choice(question.lines if made.runs else question.lines[-1:])
+        lines = question.lines if made.runs else question.lines[-1:]
+        preferred = [line for line in question.lines if line.split('"')[1] in prefer]
+        chance = of_commits if question.kind in ("transaction", "vote") else of_others
+        line = chance.choice(preferred or lines)
         text = f"{text[:end]}\n    {line}{text[end:]}"
 
 
-def outcome(seed, spoil=None, lies=False, basic=False, answered=False):
+def outcome(seed, spoil=None, lies=False, basic=False, answered=False, prefer=()):
     """Judge the program of a seed.
 
     `spoil` plants a fault in its coordinated deployment.  With `lies`, no verdict says `per node`.
     With `answered`, the judge takes the lines that the plan's questions propose.
     """
     program = generated(seed, basic)
-    _, original, made = with_answers(program, seed)
+    _, original, made = with_answers(program, seed, prefer)
     mechanisms = tuple(sorted({one.mechanism for one in made.plan.insertions}))
     if not made.runs:
         return Outcome("refused")
@@ -87,8 +89,11 @@ def outcome(seed, spoil=None, lies=False, basic=False, answered=False):
         "generated", coordinate=True, mechanism=program.mechanism, shards=program.shards
     )
     roles = deployed.deployment.roles
-    guesses = [*guesses_of(made), *((role.name, line) for role in roles for line in lines)]
-    cluster = attach_original(original, deployed, verdicts, spec, guesses=guesses)
+    unwritten = [
+        *made.plan.unwritten_lines,
+        *((role.name, line) for role in roles for line in lines),
+    ]
+    cluster = attach_original(original, deployed, verdicts, spec, unwritten=unwritten)
     was_compared = False
     unjudged = {}
     for run in range(RUNS):
@@ -100,7 +105,7 @@ def outcome(seed, spoil=None, lies=False, basic=False, answered=False):
     if not (program.mechanism or program.shards > 1):  # these options ask for waits
         if waits := [wait for wait, lines in needless_waits(cluster) if not lines]:
             return Outcome("objected", mechanisms, waits)
-    rehearsal = rehearse(as_deployment(original), deployed, guesses, program.mechanism)
+    rehearsal = rehearse(as_deployment(original), deployed, unwritten, program.mechanism)
     if rehearsal and rehearsal.difference:
         return Outcome("objected", mechanisms, ["\n".join(rehearsal_lines(rehearsal))])
     kind = "passed" if was_compared else "idle" if mechanisms else "unchanged"

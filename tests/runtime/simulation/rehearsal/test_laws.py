@@ -13,7 +13,6 @@ import pytest
 
 from bloomish import coordinate
 from bloomish.analysis.check_pipeline import as_deployment
-from bloomish.analysis.load_with_coordination import guesses_of
 from bloomish.cli import coordinate as coordinate_command
 from bloomish.cli import sim as sim_command
 from bloomish.cli.main import run
@@ -190,7 +189,7 @@ def test_a_rehearsal_that_compares_nothing_says_so():
 def test_no_ordinary_plan_raises_an_alarm(name):
     cluster = importlib.import_module(f"tests.ordinary.{name}").cluster
     made = coordinate(cluster)
-    found = rehearse(as_deployment(cluster), made.deployed, guesses_of(made))
+    found = rehearse(as_deployment(cluster), made.deployed, made.plan.unwritten_lines)
     assert found is None or (found.difference is None and found.compared_steps)
 
 
@@ -201,7 +200,7 @@ def test_a_fault_in_any_feature_of_a_program_is_found(is_shared):
     made = coordinate(cluster)
 
     def rehearsed(after):
-        return rehearse(as_deployment(cluster), after, guesses_of(made))
+        return rehearse(as_deployment(cluster), after, made.plan.unwritten_lines)
 
     right = rehearsed(made.deployed)
     assert right.difference is None and right.compared_steps

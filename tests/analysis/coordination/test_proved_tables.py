@@ -1,4 +1,4 @@
-"""No log is guessed for a table that `check` has proved."""
+"""A table that `check` has proved needs no log, and no line."""
 
 import pytest
 
@@ -39,7 +39,6 @@ def test_a_replica_of_a_convergent_map_takes_a_write_alone():
     cluster = cluster_in(MAP.format(more=""))
     made = coordinate(cluster)
     assert made.status == 0 and not has_log(made)
-    assert [guess.taken.line for guess in made.plan.guesses] == ['assume("varies", cells)']
 
     @simulate(
         cluster,
@@ -67,5 +66,7 @@ def test_a_replica_of_a_convergent_map_takes_a_write_alone():
     ],
     ids=["a line", "an invariant", "a flagged table behind it"],
 )
-def test_the_map_still_gets_a_log(more):
-    assert has_log(coordinate(cluster_in(MAP.format(more=more)), log="contract"))
+def test_the_map_gets_a_log_or_a_question_if_more_depends_on_it(more):
+    made = coordinate(cluster_in(MAP.format(more=more)), log="contract")
+    is_asked = any(one.kind == "copies" for one in made.plan.questions)
+    assert (has_log(made), is_asked) == ("assume" in more, "assume" not in more)

@@ -1,6 +1,6 @@
-"""What a plan has guessed about the author's intent, and where it cannot do what was meant."""
+"""Finds where a plan cannot do what a line of the author says, or what is inferred."""
 
-from collections.abc import Collection, Iterable, Iterator, Sequence, Set
+from collections.abc import Collection, Iterator, Sequence, Set
 from itertools import combinations
 
 from bloomish import ir
@@ -9,73 +9,19 @@ from bloomish.analysis.coordination.facts.channel_guarantees import (
     ChannelGuarantees,
     logged_arrivals_by_role,
 )
-from bloomish.analysis.coordination.intent.declared_intent import assume_line_text, source_name_of
-from bloomish.analysis.coordination.intent.replicated_tables import TableReplication
+from bloomish.analysis.coordination.intent.declared_intent import (
+    assume_line_text,
+    source_names,
+)
 from bloomish.analysis.coordination.intent.transaction_detection import (
     TransactionAnalysis,
 )
 from bloomish.analysis.coordination.plan.coordination_plan import (
-    Answer,
-    Guess,
     Insertion,
     InsertionRefusal,
 )
 from bloomish.analysis.coordination.plan.replica_group_advice import replicated_role_text
-from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.ir.walk import mentions
-
-
-def guesses_about_tables(
-    guarantees: ChannelGuarantees, orders: Sequence[Insertion]
-) -> Iterator[Guess]:
-    """Yield the tables for which the other answer would change one of these logs or queues."""
-    system = guarantees.system
-    logs = logged_arrivals_by_role(orders)
-    for role in dict.fromkeys(order.role for order in orders):
-        copies = guarantees.replication_analysis(logs, role)
-        entries = [entry for order in orders if order.role == role for entry in order.entries]
-        tables = copies.touched_tables(role, entries)
-        tables = [table for table in tables if table.spread or table.rivalry]
-        tables = [table for table in tables if not (table.stated or table.can_follow)]
-        logged = copies.touched_tables(role, logs.get(role, ()))
-        if found := [table for table in tables if table in logged and table.guess == "copies"]:
-            reason = next((table for table in found if table.rivalry), found[0]).reason
-            yield _guess_about_tables(system, role, found, "copies", reason)
-        if found := [table for table in tables if table in logged and table.guess == "varies"]:
-            why = "rules use them together with copies"
-            yield _guess_about_tables(system, role, found, "copies", why)
-        if found := [table for table in tables if table not in logged]:
-            yield _guess_about_tables(system, role, found, "varies", found[0].reason)
-
-
-def _guess_about_tables(
-    system: AnalysisGraph, role: str, tables: Sequence[TableReplication], guess: str, why: str
-) -> Guess:
-    program = system.program(role)
-    size = system.sizes[role]
-    names = [source_name_of(program, system.nodes[table.id].collection) for table in tables]
-    nodes_differ = "each takes the rows in its own order, so they may differ for good"
-    if all(table.lead for table in tables):
-        lead = "the node that gets a key first" if tables[0].lead == role else tables[0].lead
-        nodes_differ = f"each follows the order of {lead}, and a lost disk is not restored"
-    answers = {
-        "copies": f"one log: {3 * size - 1} messages per operation, and {size // 2 + 1} of the "
-        f"{size} nodes must be up",
-        "varies": f"a queue at each node: no node waits for another; {nodes_differ}",
-    }
-    taken, other = (
-        Answer(assume_line_text(kind, names), answers[kind])
-        for kind in sorted(answers, key=lambda kind: kind != guess)
-    )
-    question = f"must the nodes of {role} agree on {', '.join(names)}?"
-    return Guess(role, program.name, question, why, taken, other)
-
-
-def source_names(system: AnalysisGraph, role: str, ids: Iterable[str]) -> list[str]:
-    """Return how the class of a role names some collections."""
-    program = system.program(role)
-    declared = {system.collection_id(role, one.name): one for one in program.collections}
-    return [source_name_of(program, declared[id]) for id in ids]
 
 
 def varying_table_refusals(
@@ -125,32 +71,11 @@ def same_tick_warnings(points: Sequence[Point], forced: str) -> Iterator[str]:
         yield f"two rows that reach {point.rule} in one tick do not see each other: {fix}"
 
 
-def rivals_by_role(guarantees: ChannelGuarantees) -> dict[str, str]:
-    """Return the tables that are guessed to have copies only because timers decide them.
-
-    The tables of each role are listed as the author would write them in a line.
-    """
-    system = guarantees.system
-    names: dict[str, list[str]] = {}
-    for table in guarantees.replication_analysis({}).tables.values():
-        if table.has_guessed_rivals:
-            name = source_name_of(system.program(table.role), system.nodes[table.id].collection)
-            names.setdefault(table.role, []).append(name)
-    return {role: ", ".join(tables) for role, tables in names.items()}
-
-
 def split_decisions(
     guarantees: ChannelGuarantees, insertions: Sequence[Insertion]
 ) -> Iterator[str]:
     """Yield a warning for each decision of timers that does not reach its receivers as one."""
     logs = logged_arrivals_by_role(insertions)
-    for role, tables in rivals_by_role(guarantees).items():
-        if role not in logs and role in guarantees.stored_plan.own_timers:
-            yield (
-                f"each node of {role} decides {tables} by its own timer, and no log can be "
-                f'inserted, so they may differ: write `assume("varies", {tables})` if they may, or '
-                f'`assume("copies", {tables})` to see what prevents the log'
-            )
     for role in logs:
         for table in guarantees.replication_analysis(logs, role).tables.values():
             if table.role == role and table.has_copies and table.rivalry:

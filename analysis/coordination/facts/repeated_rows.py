@@ -1,9 +1,9 @@
-"""The guess that a timer's rows may be lost, because a later firing makes up for them.
+"""Finds the rules whose rows may perhaps be lost, because a later firing makes up for them.
 
 Polls, heartbeats, retries and gossip with versions meet no rule of the closed list.  On a FIFO
-channel they would cost a write each, and pile up for a node that is down.  So the plan guesses that
+channel they would cost a write each, and pile up for a node that is down.  So the plan asks whether
 their channel may be *lossy*: it loses rows, but neither repeats nor reorders them.  Nothing here is
-a proof, so the plan prints each such guess.
+a proof.  A channel that this module misses stays FIFO.
 """
 
 from collections.abc import Iterator, Set
