@@ -344,12 +344,13 @@ def _sends_several_rows(effects: Effects, send: Effect, passed: Collection[str] 
     """Return whether a rule may send several rows to one node, for one row or one firing."""
     if _relays_rows(effects, send, passed):
         return True
-    sent = {name for arg in send.args[1:] for name in variables_of(arg)}
+    plain = (arg for arg in send.args[1:] if not isinstance(arg, ir.Aggregate) or arg.kind.ranks)
+    sent = {name for arg in plain for name in variables_of(arg)}
     items = (item for one in send.body if isinstance(one, ir.Each) for item in one.items)
     return any(sent & variables_of(item) for item in items) or any(
         atom.args[place] == ir.Var(f"{atom.collection}#{place}")
         for atom in send.atoms
-        if atom is not send.trigger and sent & bound_by(atom.collection, atom)
+        if atom is not send.trigger and not atom.negated and sent & bound_by(atom.collection, atom)
         for place in key_places(effects.nodes[atom.collection])
     )
 
