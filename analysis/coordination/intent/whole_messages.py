@@ -101,7 +101,7 @@ class SplitMessage:
         """Return whether a new plan tries one tick.  A stored plan needs it only if it should."""
         # A timer's retries could no longer be held back.
         repeats = any(map(self.guarantees.repeated.repeats, self._sends))
-        is_possible = self._can_be_fifo() and not repeats
+        is_possible = self._can_be_fifo() and not (repeats or self._may_raise())
         return self.should_be_whole() or (is_possible and self.would_differ_in_turns())
 
     def _can_be_fifo(self) -> bool:
@@ -189,18 +189,19 @@ class SplitMessage:
         ]
 
     def _is_one_ordered_change(self) -> bool:
-        """Return whether one insert causes the rows, and other rows must not come between them.
-
-        In one tick, a row that raises would take the others with it.
-        """
+        """Return whether one insert causes the rows, and other rows must not come between them."""
         causes = (cause for send in self._sends for cause in self._effects.causes(send))
-        program = self.guarantees.system.program(self.role)
         return (
             all(cause.node.kind == "input" for cause in causes)
             and self._order_matters()
             and not self._is_stated_apart()
-            and not any(may_raise(program, effect.unit.rule) for effect in self._taken)
+            and not self._may_raise()
         )
+
+    def _may_raise(self) -> bool:
+        """Return whether a row may raise.  In one tick, it would take the others with it."""
+        program = self.guarantees.system.program(self.role)
+        return any(may_raise(program, effect.unit.rule) for effect in self._taken)
 
     def _order_matters(self) -> bool:
         pairs = product(self._arrivals, self._arrivals)
@@ -350,7 +351,8 @@ def _sends_several_rows(effects: Effects, send: Effect, passed: Collection[str] 
     return any(sent & variables_of(item) for item in items) or any(
         atom.args[place] == ir.Var(f"{atom.collection}#{place}")
         for atom in send.atoms
-        if atom is not send.trigger and not atom.negated and sent & bound_by(atom.collection, atom)
+        if not (atom.negated or atom.collection in send.events)
+        if sent & bound_by(atom.collection, atom)
         for place in key_places(effects.nodes[atom.collection])
     )
 

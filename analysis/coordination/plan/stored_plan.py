@@ -24,8 +24,6 @@ class StoredPlan:
     unvoted: frozenset[str] = frozenset()
     """The labels of the channels that carry parts in the new plan, but not in the stored one.  A
     sender may still have such a row on its disk, so the node goes on taking them."""
-    own_timers: frozenset[str] = frozenset()
-    """The roles whose nodes go on deciding by their own timers, unless the author states copies."""
     has_seal: bool = False
     """Whether a seal is wanted even for writes with a lattice value."""
     whole: frozenset[str] = frozenset()

@@ -145,6 +145,7 @@ REPLICAS = (
 )
 CLOCK_AND_TIMER = (
     "    credit <= [ =>     sweep = periodic(0.5)\n    used = table(card=Key(str), at=float)\n"
+    "    assume('copies', used)\n"
     "    idle = output(card=str)\n    idle(card) <= used(card, at) & (now() - at > 5)\n"
     "    used(card, now()) <+- Wire.top_up(_, _, _, card, _)\n"
     "    credit(card, old % 1000) <+- sweep(_) & credit(card, old)\n    credit <= [",

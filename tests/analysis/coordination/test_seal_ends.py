@@ -217,7 +217,8 @@ OTHER_READERS = {
     },
     "of a view of the relay": {
         "client": RELAYED["client"],
-        "relay": "view(k, v) <= b(_, k, v); a(x, k, v) <~ view(k, v) & servers(x); "
+        "relay": "assume('together', a, c); "
+        "view(k, v) <= b(_, k, v); a(x, k, v) <~ view(k, v) & servers(x); "
         "c(x, k, v) <~ view(k, v) & cashiers(x)",
         "server": STORED,
     },

@@ -160,16 +160,16 @@ def test_a_forced_mechanism_asks_instead():
     assert "`fifo=True`" in question.fix and not made.whole
 
 
-def test_turns_that_nothing_proves_are_a_question():
+def test_a_message_stays_whole_if_nothing_proves_that_turns_cannot_show():
     flush = (
         "other(k, v) <+- send(_, n) & each(v, n, position=k); "
         "other(k, v) <- beat(_) & other(k, v); a(x, k, v) <~ beat(_) & other(k, v) & servers(x)"
     )
     writes = "value(k, v) <+- a(_, k, v)"
     made = coordinate(cluster(writes, flush))
-    (question,) = made.plan.questions
-    assert "take turns" in question.text
-    assert coordinate(cluster(f"{writes}; {question.lines[0]}", flush)).status == 0
+    assert (made.status, made.whole) == (0, {"Wire.a"})
+    apart = coordinate(cluster(f'{writes}; assume("apart", a)', flush))
+    assert apart.status == 0 and not apart.whole
 
 
 def test_the_plan_asks_if_no_row_of_a_message_may_be_taken():
