@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 OPEN_NEED = "open need: "
 BROKEN_GUARANTEE = "broken guarantee: "
 QUESTION = "question: "
+CHOOSE_ONE = "choose one, in class "
 NOT_PROVED = "even with `--coordinate`, these are not proved: "
 HAS_WARNED = "BLOOMISH_HAS_WARNED"
 """The variable by which `run` and `launch` tell their nodes that they have shown the gaps."""
@@ -33,6 +34,11 @@ def asks_for(warnings: Iterable[str], kind: str) -> bool:
     return any(
         gap.startswith(QUESTION) and f'`assume("{kind}"' in gap for gap in plan_gaps(warnings)
     )
+
+
+def open_choices(warnings: Iterable[str]) -> list[str]:
+    """Return the questions about what a program means, which only its author can answer."""
+    return [gap for gap in plan_gaps(warnings) if f"\n  help: {CHOOSE_ONE}" in gap]
 
 
 def added_gaps(old: Iterable[str], new: Iterable[str]) -> Iterator[str]:

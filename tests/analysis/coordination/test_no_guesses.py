@@ -1,9 +1,12 @@
 """A plan infers or asks what a program means, and keeps each line."""
 
+import asyncio
+
 import pytest
 
-from bloomish import coordinate, simulate
+from bloomish import coordinate, launch, simulate
 from bloomish.analysis.check_pipeline import as_deployment
+from bloomish.runtime.operate.cluster.errors import StartFailed
 from bloomish.runtime.simulation.rehearsal.rehearse import rehearse
 from tests.analysis.audit.programs import cluster
 
@@ -66,6 +69,29 @@ def test_all_questions_come_at_once_and_their_answers_settle_the_plan():
         heading = "  server * 3:\n" if one.role == "server" else "  client:\n"
         text = text.replace(heading, f"{heading}    {one.lines[0]}\n")
     assert planned(text).status == 0
+
+
+def test_a_new_cluster_does_not_start_with_an_open_choice(tmp_path):
+    (path := tmp_path / "own.py").write_text(
+        "from bloomish import *\n"
+        "class Own(Program):\n"
+        "    put = input(k=int, v=int)\n"
+        "    value = table(k=Key(int), v=int, durable=True)\n"
+        "    tell = channel(to=Address, k=int, v=int)\n"
+        "    peers = roster('own')\n"
+        "    k, v, x = variables('k v x')\n"
+        "    tell(x, k, v) <~ put(k, v) & peers(x) & (x != 'own-1')\n"
+        "    value(k, v) <+- tell(_, k, v)\n"
+        "cluster = Cluster(own=Own * 3)\n"
+    )
+
+    async def start():
+        async with launch(path, coordinate=True, data=tmp_path / "data"):
+            pass
+
+    with pytest.raises(StartFailed, match=r'(?s)assume\("varies", value\).*assume\("copies"'):
+        asyncio.run(start())
+    assert not list(tmp_path.glob("data/*.sqlite"))
 
 
 def test_a_durable_channel_keeps_its_order_unless_a_line_gives_that_up():
