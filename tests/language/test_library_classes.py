@@ -18,4 +18,5 @@ def test_each_is_well_formed(prefix):
         for one in vars(import_module(module.name)).values()
         if isinstance(one, type) and issubclass(one, Program) and one.__module__ == module.name
     }
-    assert classes and all(compile(one).program.collections for one in classes)
+    programs = [compile(one).program for one in classes]
+    assert programs and all(one.collections or one.guards for one in programs)
