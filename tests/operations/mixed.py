@@ -6,6 +6,7 @@ from bloomish import (
     Key,
     Program,
     _,
+    assume,
     channel,
     input,
     notin,
@@ -25,6 +26,7 @@ class Mixed(Program):
     noted = channel(to=Address, name=str, text=str)
     owners = table(name=Key(str), owner=str, durable=True)
     notes = table(name=Key(str), text=str, durable=True)
+    assume("copies", owners)
 
     claimed(node, name, owner) <~ claim(name, owner) & replicas(node)  # fmt: skip
     noted(node, name, text) <~ note(node, name, text)  # fmt: skip

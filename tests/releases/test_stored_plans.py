@@ -180,7 +180,7 @@ def test_stored_deciders_get_a_log_only_by_a_line(tmp_path):
         until(lambda: all(runs_new_rules(site.nodes[name]) for name in BOARDS), PATIENCE)
         hire(site.nodes, 2)
         for node in site.nodes.values():
-            assert "(no log at boss" in node.status()["kept_plan"]
+            assert "written with (order)" in node.status()["kept_plan"]
 
     file = ClusterFile.read(site.file)
     for name in ("boss-0", "board-0"):

@@ -41,7 +41,7 @@ def test_a_schedule_loses_no_row():
 )
 def test_a_row_that_a_later_one_makes_up_for_is_no_schedule(server, client):
     made = planned(REMINDING.format(server=server, client=client))
-    assert [one.kind for one in made.plan.questions] == ["lossy"]
+    assert [one.kind for one in made.plan.questions] == ["idempotent"]
 
 
 HEARTBEAT = f"""  server:
