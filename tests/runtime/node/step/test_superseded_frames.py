@@ -31,7 +31,9 @@ cluster = Cluster(node=Node * 2)
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "rule", ["", "drop = input(k=int); own(k) <- drop(k)"], ids=["plain", "lossy"]
+    "rule",
+    ["", "drop = input(k=int); own(k) <- drop(k); assume('lossy', tell)"],
+    ids=["plain", "lossy"],
 )
 @async_test
 async def test_gossip_for_a_dead_node_leaves_a_short_queue(tmp_path, rule):
