@@ -55,7 +55,8 @@ def test_a_new_sender_takes_the_log_of_its_cluster_and_keeps_it(site):
     site.found(*OLD)
     site.found("desk-1")
     claim(site, "desk-1", "bob")
-    assert "takes the coordination that its cluster runs" in site.run("status")[1]
+    kept = [site.nodes[desk].status()["kept_plan"] for desk in ("desk-0", "desk-1")]
+    assert kept[0] == kept[1] and "unlike a new cluster" in kept[1]
     site.stop(*site.nodes)
     site.found("desk-1", *OLD)
     claim(site, "desk-1", "cy")
@@ -72,8 +73,9 @@ def test_a_new_replica_raises_no_alarm_before_it_has_asked(site, monkeypatch, ca
     shutil.rmtree(site.folder / "registry-1")
     ask_peers = PlanHandshake.ask_peers
     monkeypatch.setattr(PlanHandshake, "ask_peers", ask_late)
+    begun = len(caplog.text)
     site.start("registry-1")
-    until(lambda: "registry-1 takes the coordination" in caplog.text)
+    until(lambda: "registry-1 keeps the coordination" in caplog.text[begun:])
     assert "run different plans" not in caplog.text
 
 
