@@ -5,6 +5,7 @@ from bloomish import (
     Cluster,
     Program,
     _,
+    assume,
     channel,
     here,
     input,
@@ -25,6 +26,7 @@ class Dated(Program):
     taken = output(request=str)
     ask = channel(to=Address, node=Address, request=str, word=str)
     dates = table(word=str, time=float)
+    assume("copies", dates)
 
     ask(node, here, request, word) <~ take(request, word) & replicas(node)  # fmt: skip
     dates(word, now()) <+ ask(_, _, _, word) & notin(dates(word, _))  # fmt: skip

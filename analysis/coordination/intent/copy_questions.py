@@ -89,13 +89,12 @@ def unproved_copies(attempt: PlanAttempt, logs: Sequence[Insertion]) -> Iterator
     No proof covers a command that names its replicas.  The audit checks that each copy applies it.
     """
     system = attempt.result.inference.system
-    decided = {*attempt.result.inference.known.lineage.decided_logs}
     by_logs = logged_arrivals_by_role(logs)
     addressed = system.downstream_collections(
         unit.head
         for unit in system.units
         if unit.rule.origin.startswith(INSERTED) and unit.role in by_logs
-        if not decided.isdisjoint(use.node for use in unit.uses)
+        if any(not reader.rule.origin for reader in system.readers[unit.head])
         if any(mentions(test, ir.Here) for test in unit.conditions)
     )
     doubted = {one.collection for one in attempt.result.report.verdicts if one.own} - {*addressed}

@@ -64,7 +64,7 @@ def test_all_questions_come_at_once_and_their_answers_settle_the_plan():
     a(x, 0, v) <~ beat(v) & servers(x)
 """
     questions = planned(text).plan.questions
-    assert sorted(one.kind for one in questions) == ["copies", "lossy"]
+    assert sorted(one.kind for one in questions) == ["copies", "idempotent"]
     for one in questions:
         heading = "  server * 3:\n" if one.role == "server" else "  client:\n"
         text = text.replace(heading, f"{heading}    {one.lines[0]}\n")
