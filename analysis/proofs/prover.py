@@ -480,7 +480,7 @@ class Prover:
         if not search_heuristics.is_overwritten(place):
             yield self._try_step(claim, single_node_steps.key_by_origin)
         yield self._try_tick_step(
-            claim, single_node_steps.key_by_tick, steps=search_heuristics.SOME
+            claim, single_node_steps.key_by_tick, steps=search_heuristics.key_step_limit(place)
         )
         if self.normal.fifo_logs:
             yield self._try_tick_step(claim, single_node_steps.key_by_sender)

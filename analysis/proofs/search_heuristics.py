@@ -115,6 +115,11 @@ def is_overwritten(table: Place) -> bool:
     return any(rule.op == "<+-" for rule in table.rules) and not is_large(table)
 
 
+def key_step_limit(table: Place) -> int:
+    """Return the steps for a key proof by whole ticks.  Behind a log, a tick has more rules."""
+    return 2 * SOME if is_overwritten(table) and has_log_or_cursor(table.role) else SOME
+
+
 def is_refreshed(table: Place) -> bool:
     """Return whether the rules of a table only overwrite it with rows of other state."""
     overwritten = all(rule.op == "<+-" for rule in table.rules)

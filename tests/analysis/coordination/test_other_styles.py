@@ -670,6 +670,7 @@ class Basket(Claims):
     tell = channel(to=Address, topic=str, who=str)
     bill = channel(to=Address, topic=str)
     paid = output(topic=str, who=str)
+    assume("copies", items, gone)
 
     items(topic, who) <= Claims.claim(_, topic, who)
     gone(topic, who) <= drop(_, topic) & items(topic, who)
