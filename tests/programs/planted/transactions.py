@@ -4,6 +4,7 @@ from tests.programs.planted import Bug
 
 IN_DOUBT = """    settled(ticket, yes_) <+ (
         Transactions.decision(_, _, ticket, yes_) & in_doubt(ticket, _, _)
+        & notin(unfinished(ticket))
     )
 """
 

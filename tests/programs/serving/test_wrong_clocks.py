@@ -13,6 +13,7 @@ from bloomish import (
     Program,
     Service,
     _,
+    assume,
     channel,
     input,
     join,
@@ -224,6 +225,7 @@ class Leases(Program):
     want = input(seat=int)
     acquire = channel(to=Address, seat=int)
     lease = table(seat=Key(int), end=float)
+    assume("copies", lease)
 
     acquire(other, seat) < ~want(seat) & servers(other)
     lease(seat, now() + 30) < +acquire(_, seat) & notin(lease(seat, _))

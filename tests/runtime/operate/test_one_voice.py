@@ -58,14 +58,15 @@ HINT = "Wire.hint(node, n) <~ put(n) & place((n + {}) % 2, node)"
 SENDERS = {"all": "", "one": HINT.format(0), "some": f"{HINT.format(0)}; {HINT.format(1)}"}
 """The rules that choose which replicas pass a row on."""
 TOGETHER = 'assume("together", Wire.job, Wire.entry)'
+APART = 'assume("apart", Wire.job, Wire.entry)'
 
 
 def version(path, senders, more="", auditors="copies"):
-    parts = {"guard": "", "auditors": auditors, "cause": "order", "hints": ""}
+    parts = {"guard": "", "auditors": auditors, "cause": "order", "hints": APART}
     if senders == "in a commit":
         parts |= {"guard": " & (m < 1_000_000)", "auditors": "varies", "hints": TOGETHER}
     elif SENDERS[senders]:
-        parts |= {"cause": "hint", "hints": SENDERS[senders]}
+        parts |= {"cause": "hint", "hints": f"{APART}; {SENDERS[senders]}"}
     path.write_text(SOURCE.format(**parts, more=more))
     return str(path)
 
