@@ -8,6 +8,8 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
+from bloomish.ir.errors import BloomishError
+
 OPEN_NEED = "open need: "
 BROKEN_GUARANTEE = "broken guarantee: "
 QUESTION = "question: "
@@ -36,9 +38,10 @@ def asks_for(warnings: Iterable[str], kind: str) -> bool:
     )
 
 
-def open_choices(warnings: Iterable[str]) -> list[str]:
-    """Return the questions about what a program means, which only its author can answer."""
-    return [gap for gap in plan_gaps(warnings) if f"\n  help: {CHOOSE_ONE}" in gap]
+def require_answers(warnings: Iterable[str], needer: str) -> None:
+    """Raise if a plan follows an answer about the program's meaning that no author has given."""
+    if questions := [gap for gap in plan_gaps(warnings) if f"\n  help: {CHOOSE_ONE}" in gap]:
+        raise BloomishError("\n".join((f"{needer} needs your answers first", *questions)))
 
 
 def added_gaps(old: Iterable[str], new: Iterable[str]) -> Iterator[str]:

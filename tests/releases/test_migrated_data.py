@@ -73,6 +73,13 @@ def test_a_queue_that_a_new_cluster_lacks_is_gone(tmp_path):
 def test_deciders_get_their_log_while_their_timers_stand_still(tmp_path):
     with plans.own_timers.site(tmp_path) as site:
         status, said = try_migration(site)
+        assert status == 2 and "needs your answers first" in said
+        lines = 'assume("copies", chosen, workers); assume("lossy", Wire.assigned)'
+        answered = plans.OWNERS.replace("# a line", lines)
+        site.program.write_text(
+            answered.replace("cluster =", '    assume("copies", on_duty)\ncluster =')
+        )
+        status, said = try_migration(site)
         assert status == 2 and "the copies of boss-0, boss-1 differ: chosen(0)" in " ".join(
             said.split()
         )

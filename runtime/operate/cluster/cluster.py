@@ -27,7 +27,7 @@ from bloomish.analysis.load_with_coordination import (
     load_target,
     missing_coordination_warning,
 )
-from bloomish.analysis.plan_gaps import open_choices
+from bloomish.analysis.plan_gaps import require_answers
 from bloomish.output_files import PRIVATE, replace_file, resolve_links
 from bloomish.programs.log.interface import ADD, DISK
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
@@ -150,10 +150,12 @@ class RunningCluster:
         """Start every node and wait until all answer."""
         if isinstance(self._settings.cluster_file, Path):
             require_generated_cluster_file(self._settings.cluster_file)
-        self._require_answers()
+        names = self.roles.process_names
+        if not (self.data and any(_has_store(self.data, name) for name in names)):
+            require_answers(self.roles.target.warnings, "a new cluster")
         self._start_trace()
         self._make_temporary_folder()
-        data = self._settings.data
+        data = self.data
         try:
             async with asyncio.TaskGroup() as group:
                 for role in self.roles.roles:
@@ -179,13 +181,6 @@ class RunningCluster:
             await self.stop()
             raise
         self._write_client_file()
-
-    def _require_answers(self) -> None:
-        """Refuse a new cluster whose plan follows an answer that its author has not given."""
-        data, names = self._settings.data, self.roles.process_names
-        is_stored = data is not None and any(_has_store(data, name) for name in names)
-        if not is_stored and (questions := open_choices(self.roles.target.warnings)):
-            raise StartFailed("\n".join(("a new cluster needs your answers first", *questions)))
 
     def _make_temporary_folder(self) -> None:
         """Let the nodes of this machine keep their rows if they are killed."""

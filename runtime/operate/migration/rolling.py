@@ -8,6 +8,7 @@ from contextlib import closing
 from pathlib import Path
 
 from bloomish import ir
+from bloomish.analysis.plan_gaps import require_answers
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.inserted_mechanisms import (
@@ -33,6 +34,7 @@ def migrate_in_place(file: ClusterFile, data: Path, name: str, dry_run: bool) ->
     """Let the next start of a node take the plan of a new cluster.  Return its store."""
     store = folder_of(data, name) / f"{name}.sqlite"
     newest = load_node_program(file, name)[1]
+    require_answers(newest.gaps or (), "a migration")
     try:
         record, saved = recorded_plan(store), saved_program(store)
         if record is None or saved is None:

@@ -4,9 +4,8 @@ import asyncio
 
 import pytest
 
-from bloomish import coordinate, launch, simulate
+from bloomish import BloomishError, coordinate, launch, simulate
 from bloomish.analysis.check_pipeline import as_deployment
-from bloomish.runtime.operate.cluster.errors import StartFailed
 from bloomish.runtime.simulation.rehearsal.rehearse import rehearse
 from tests.analysis.audit.programs import cluster
 
@@ -89,7 +88,7 @@ def test_a_new_cluster_does_not_start_with_an_open_choice(tmp_path):
         async with launch(path, coordinate=True, data=tmp_path / "data"):
             pass
 
-    with pytest.raises(StartFailed, match=r'(?s)assume\("varies", value\).*assume\("copies"'):
+    with pytest.raises(BloomishError, match=r'(?s)assume\("varies", value\).*assume\("copies"'):
         asyncio.run(start())
     assert not list(tmp_path.glob("data/*.sqlite"))
 
