@@ -2,10 +2,12 @@
 
 import asyncio
 import json
+from pathlib import Path
 
 import pytest
 
 from bloomish.cli.main import run
+from bloomish.programs import user_names
 from tests.releases import test_repaired_plans as repaired
 from tests.releases import test_shared_commit as commits
 from tests.releases import test_split_messages as lists
@@ -37,6 +39,12 @@ def test_a_killed_cluster_is_whole(release, name, tmp_path, caplog):
         unpacked(release, f"{name}-killed", tmp_path),
         tmp_path / "new",
     )
+    if scenario.shards > 1:  # a new plan asks whether two logs may swap a client's claims
+        line = 'assume("copies", owners)'
+        source = Path(user_names.__file__).read_text()
+        answered = source.replace(line, f'{line}; assume("unordered", Names.claim)')
+        (target := tmp_path / "answered.py").write_text(answered)
+        scenario = type(name, (scenario,), {"target": str(target)})
     absent = [f"--without={one}" for one in scenario.nodes if not (old / f"{one}.sqlite").exists()]
     words = [f"--cluster={cluster_file(scenario, old)}", f"--data={old}", f"--to={new}", *absent]
     assert run(["migrate", *words]) == 0
@@ -46,6 +54,7 @@ def test_a_killed_cluster_is_whole(release, name, tmp_path, caplog):
 
 def test_the_waiting_transactions_of_one_commit_act_once(tmp_path):
     with commits.shared_commit.site(tmp_path) as site:
+        site.program.write_text(commits.ANSWERED)
         migrate(site)
         site.start(*NAMES)
         commits.move(site.nodes, 3)

@@ -45,6 +45,10 @@ class Server(Wire):{}
 
 cluster = Cluster(web=Web, server=Server)
 """.format(*("".join(text.replace("#", one) for one in FEATURES) for text in (WIRE, WEB, SERVER)))
+ANSWERED = HEADER + SOURCE.replace(
+    "\ncluster =", '    assume("decides", cash); assume("decides", stock)\ncluster ='
+)
+"""With the line that a new plan asks for."""
 
 
 def move(nodes, total):
@@ -102,7 +106,7 @@ def test_stored_rules_go_with_an_export_and_take_an_edit_after_a_migration(tmp_p
         site.start(*NAMES)
         move(site.nodes, 4)
         assert commits_of(site) == ["commit"]
-        site.program.write_text(HEADER + SOURCE.replace("held >= number", "held > number - 1"))
+        site.program.write_text(ANSWERED.replace("held >= number", "held > number - 1"))
         with pytest.raises(BloomishError, match="cannot take edited rules"):
             site.start("server-0")
         migrate(site)

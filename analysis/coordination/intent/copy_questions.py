@@ -38,7 +38,7 @@ def about_copies(
             if table.is_open:
                 is_soft = all(map(copies.starts_at_a_timer, writers))
                 groups.setdefault((table in logged, is_soft), []).append(table)
-            elif table in logged and table.spread and not table.stated:
+            elif (table.has_copies or table in logged) and table.spread and not table.stated:
                 yield _inferred_copies(system, table)
         for (is_logged, _), tables in groups.items():
             yield _question(system, role, tables, is_logged)

@@ -445,10 +445,10 @@ def test_the_wait_is_proved_from_each_of_its_rules():
 
 
 @pytest.mark.slow
-def test_the_plan_names_what_stays_per_node_and_a_printed_program_keeps_its_verdicts():
+def test_the_plan_names_unequal_copies_and_a_printed_program_keeps_its_verdicts():
     rules = 'left(k, v) <+- Wire.put(_, k, v) & (here != "server-1") & (now() > 0.0)'
     made = coordinate(built(COORDINATED.format(rules)))
-    assert "server.left: per node" in plan_report.render(made)
+    assert made.status == 1 and "equal copies of server.left" in plan_report.render(made)
     printed = program_text(made.deployed.deployment.roles[0].program)
     assert 'path="order"' in printed
     again = built(printed).ir
