@@ -203,10 +203,15 @@ def test_word_count_on_processes_that_are_killed(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_the_standard_input_ends_too() -> None:
+def test_the_standard_input_ends_too(tmp_path: Path) -> None:
+    giver = '    """Sends what its client inserts."""\n'
+    given = "    give = input(id=int)\n"
+    before, _, after = Path(MICRO).read_text().partition(giver)
+    answered = before + after.replace(given, f'{given}    assume("finite", give)\n', 1)
+    (program := tmp_path / "finite.py").write_text(answered)
     rows = "".join(f"[{n}]\n" for n in range(7))
     done = bloomish(
-        "run", f"{MICRO}:passing", "--coordinate", "--feed", "giver:give=-", "--until-quiet",
+        "run", f"{program}:passing", "--coordinate", "--feed", "giver:give=-", "--until-quiet",
         "--watch", "total", stdin=rows,
     )  # fmt: skip
     assert done.stdout == "taker-0  total(7)\n", done.stderr
