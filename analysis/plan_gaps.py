@@ -40,7 +40,7 @@ def asks_for(warnings: Iterable[str], kind: str) -> bool:
 
 def require_answers(warnings: Iterable[str], needer: str) -> None:
     """Raise if a plan follows an answer about the program's meaning that no author has given."""
-    if questions := [gap for gap in plan_gaps(warnings) if f"\n  help: {CHOOSE_ONE}" in gap]:
+    if questions := [gap for gap in plan_gaps(warnings) if CHOOSE_ONE in gap]:
         raise BloomishError("\n".join((f"{needer} needs your answers first", *questions)))
 
 
