@@ -111,7 +111,7 @@ def group_0_takes_the_number_of_a_forgotten_commit(site):
 
     site.start(office, folder="older")
     with site.connect(office) as node, pytest.raises(OutcomeUnknown):
-        node.ask("link", "0/locked", "1/locked", timeout=1)
+        node.ask("link", "0/locked", "1/locked", timeout=5)
     said = site.status("keep0 has gone on from an older disk, and lacks its part of 1 torn commit")
     words = site.printed_command("`bloomish restore ... That keeps the present", said, DIR="new")
     site.stop(office)
