@@ -87,14 +87,17 @@ def unproved_copies(attempt: PlanAttempt, logs: Sequence[Insertion]) -> Iterator
     """Yield a warning for the copies that all commands reach, if they may differ all the same.
 
     No proof covers a command that names its replicas.  The audit checks that each copy applies it.
+    The names are tested where a command leaves the log, or where it reaches the user's rules.
     """
     system = attempt.result.inference.system
+    decided = {*attempt.result.inference.known.lineage.decided_logs}
     by_logs = logged_arrivals_by_role(logs)
     addressed = system.downstream_collections(
         unit.head
         for unit in system.units
         if unit.rule.origin.startswith(INSERTED) and unit.role in by_logs
-        if any(not reader.rule.origin for reader in system.readers[unit.head])
+        if not decided.isdisjoint(use.node for use in unit.uses)
+        or any(not reader.rule.origin for reader in system.readers[unit.head])
         if any(mentions(test, ir.Here) for test in unit.conditions)
     )
     doubted = {one.collection for one in attempt.result.report.verdicts if one.own} - {*addressed}
