@@ -135,6 +135,7 @@ def with_serial_queues(attempt: PlanAttempt, obstacles: Sequence[Obstacle]) -> P
     """Give a queue to each role whose rows are not proved safe to share a tick.
 
     Such a queue must cost no proof.  Without it, the audit names the arrivals that lack it.
+    Copies need one order, and so they get a log instead.
     """
     for role in dict.fromkeys(obstacle.arrival.role for obstacle in obstacles):
         own = [obstacle for obstacle in obstacles if obstacle.arrival.role == role]
@@ -148,14 +149,26 @@ def with_serial_queues(attempt: PlanAttempt, obstacles: Sequence[Obstacle]) -> P
         points = [unflagged_point(f"Q{unit.id}", unit, why) for unit, why in reasons.items()]
         if not points:
             continue
-        draft = _new_draft(attempt, points, {role: [obstacle.arrival.id for obstacle in own]})
-        add_order(draft, role, points)
+        arrivals = [obstacle.arrival.id for obstacle in own]
         queued = attempt.copy()
-        queued.take(draft.result(), points)
+        if _reach_unlogged_copies(attempt, role, arrivals):
+            queued.take(_orders_for(attempt, points), points)
+        else:
+            add_order(draft := _new_draft(attempt, points, {role: arrivals}), role, points)
+            queued.take(draft.result(), points)
         queued = with_deliveries(queued)  # the queue's own tables are durable
         if len(queued.unguarded) <= len(attempt.unguarded):
             attempt = queued
     return attempt
+
+
+def _reach_unlogged_copies(attempt: PlanAttempt, role: str, arrivals: Sequence[str]) -> bool:
+    """Return whether arrivals use inferred copies whose only point another role has hidden."""
+    logs = logged_arrivals_by_role(attempt.insertions)
+    if attempt.request.option or role in logs:
+        return False
+    tables = attempt.channel_guarantees.replication_analysis(logs, role).touched_tables
+    return any(table.needs_log and not table.stated for table in tables(role, arrivals))
 
 
 def _clocks_settled_at_sender(attempt: PlanAttempt, points: Sequence[Point]) -> list[Point]:
