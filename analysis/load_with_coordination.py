@@ -52,21 +52,28 @@ class CannotBeCoordinated(BloomishError):
     """No plan gives a program the coordination that it needs."""
 
 
-def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
+def load_target(spec: TargetSpec, log: LogKind = "paxos", plain: Target | None = None) -> Target:
     """Load a target and insert the coordination that its spec asks for.
 
     A service is always compiled.  `log` selects the protocol for a log that several nodes keep.
-    Raise BloomishError if rules still need coordination afterwards.
+    Raise BloomishError if rules still need coordination afterwards.  The caller may have loaded the
+    `plain` target already.
 
     The coordinated program is cached, because every node of a cluster, every restart and every
     simulation loads the same program.
     """
     if spec == SPEC and log == "paxos" and (shipped := shipped_plan()):
         return replace(target_for_cluster(spec, shipped[0]), warnings=shipped[1])
+    plain = plain or load(spec.text)
+    if spec.coordinate and not any(compiled.program.service for compiled in plain.programs):
+        return _with_coordination(plain, spec, log)
+    return with_compiled_services(replace(plain, spec=spec))
+
+
+def load_in_default_mode(spec: TargetSpec) -> Target:
+    """Load a target for a new cluster, which is coordinated unless somebody asks for less."""
     plain = load(spec.text)
-    if any(compiled.program.service for compiled in plain.programs):
-        return with_compiled_services(replace(plain, spec=spec))
-    return _with_coordination(plain, spec, log) if spec.coordinate else plain
+    return load_target(plain.with_default_mode(spec), plain=plain)
 
 
 def _with_coordination(plain: Target, spec: TargetSpec, log: LogKind = "paxos") -> Target:
@@ -154,6 +161,12 @@ def has_applied_saved_plan(target: Target) -> bool:
     """Return whether `load_target` has taken the rules of a target from its plan file."""
     is_planned_again = any(warning.startswith(NOT_APPLIED) for warning in target.warnings)
     return not is_planned_again and read_saved_plan(target.as_written(), target.spec) is not None
+
+
+def open_warnings(target: Target) -> tuple[str, ...]:
+    """Return the warnings about a plan, unless its plan file has answered the questions."""
+    is_planned = target.warnings and target.uncoordinated
+    return () if is_planned and has_applied_saved_plan(target) else target.warnings
 
 
 def plan_to_save(source: CompiledCluster, found: Coordinated, spec: TargetSpec) -> SavedPlan:
@@ -360,8 +373,7 @@ def missing_coordination_warning(target: Target) -> str:
     if target.spec.coordinate:
         help_ = f"  help: `bloomish coordinate --plan {shlex.quote(target.spec.text)}` says why"
         return "\n".join((*target.warnings, help_)) if target.warnings else ""
-    names = cached_json(f"races\n{program_key(target)}", lambda: _racy_collections(target))
-    if not names:
+    if not (names := racy_collections(target)):
         return ""
     # `check` judges SQL as SQL, which knows no nodes and no races.
     verb = "coordinate --plan" if target.spec.text.endswith(".sql") else "check"
@@ -372,10 +384,15 @@ def missing_coordination_warning(target: Target) -> str:
     )
 
 
-def _racy_collections(target: Target) -> list[str]:
-    from bloomish.analysis.check_pipeline import load_for_analysis, make_judge
+def racy_collections(target: Target) -> list[str]:
+    """Return the collections that have a race as written.  The answer is remembered."""
 
-    return make_judge(load_for_analysis(target)).racy_collections()
+    def judge() -> list[str]:
+        from bloomish.analysis.check_pipeline import load_for_analysis, make_judge
+
+        return make_judge(load_for_analysis(target)).racy_collections()
+
+    return cached_json(f"races\n{program_key(target)}", judge)
 
 
 def refusals_text(

@@ -55,7 +55,9 @@ async def _loads(rows: int) -> list[Row]:
 async def _load(customers: Path, orders: Path, rows: int) -> float:
     """Return the seconds of the command that loads the orders."""
     nodes = orders.parent / "cluster.toml"
-    async with launch(str(PROGRAM), data=orders.parent / "data", cluster_file=nodes) as cluster:
+    async with launch(
+        str(PROGRAM), coordinate=False, data=orders.parent / "data", cluster_file=nodes
+    ) as cluster:
         node = await cluster.connect(cluster.running[0])
         place = (f"--cluster={nodes}", f"--node={cluster.running[0]}")
         await node.decided()

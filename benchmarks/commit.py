@@ -53,7 +53,7 @@ def figures(quick: bool) -> Iterable[Row]:
 
 async def committed(seconds: float) -> Measured:
     """Run a load for about this many seconds."""
-    async with launch(TARGET, in_memory=True) as cluster:
+    async with launch(TARGET, coordinate=False, in_memory=True) as cluster:
         sessions = Sessions(await cluster.connect("coordinator-0"))
         each = await sessions.filling(SESSIONS, seconds / TURNS)
         before = await sent(cluster)

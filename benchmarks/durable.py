@@ -71,7 +71,10 @@ async def _cost(turns: int, seconds: float) -> list[Row]:
     """Run the same load on a node with a file, and on one without."""
     rows = []
     with TemporaryDirectory() as folder:
-        async with launch(KEPT, data=folder) as durable, launch(KEPT, in_memory=True) as volatile:
+        async with (
+            launch(KEPT, coordinate=False, data=folder) as durable,
+            launch(KEPT, coordinate=False, in_memory=True) as volatile,
+        ):
             disk = await durable.connect("kept-0")
             memory = await volatile.connect("kept-0")
             for name, writers, batch in LOADS:
@@ -116,7 +119,7 @@ async def _delivery(turns: int, seconds: float) -> list[Row]:
     rates: dict[str, dict[str, float]] = {}
     for channel in ("durable", "plain", "outbox"):
         with TemporaryDirectory() as folder:
-            async with launch(f"{DELIVERY}:{channel}", data=folder) as cluster:
+            async with launch(f"{DELIVERY}:{channel}", coordinate=False, data=folder) as cluster:
                 sender, receiver = [await cluster.connect(n) for n in ("sender-0", "receiver-0")]
                 told = Told(sender, receiver.watch("rows"))
                 seen: dict[str, list[float]] = {load: [] for load in loads}
@@ -162,16 +165,19 @@ class Told:
 async def _restart(rows: int) -> Row:
     """Measure the restart of a node, which reads and checks all its data."""
     with TemporaryDirectory() as folder:
-        async with launch(KEPT, data=folder) as cluster, cluster.connect("kept-0") as node:
+        async with (
+            launch(KEPT, coordinate=False, data=folder) as cluster,
+            cluster.connect("kept-0") as node,
+        ):
             for start in range(0, rows, 10_000):
                 await node.insert("write", [(start + n, f"{n:016d}") for n in range(10_000)])
         started = time.perf_counter()
-        async with launch(KEPT, data=folder) as cluster:
+        async with launch(KEPT, coordinate=False, data=folder) as cluster:
             full = time.perf_counter() - started
             async with cluster.connect("kept-0") as node:
                 assert len(await node.contents("kept")) == rows
         started = time.perf_counter()
-        async with launch(KEPT, in_memory=True):
+        async with launch(KEPT, coordinate=False, in_memory=True):
             empty = time.perf_counter() - started
     return Row(
         f"restart with {rows:,} rows", "s", full, "an empty node", empty, full / empty,
@@ -193,7 +199,7 @@ async def _beside_etcd(turns: int, seconds: float) -> list[Row]:
     with TemporaryDirectory() as folder:
         async with (
             etcd.leader(Path(folder) / "etcd") as channel,
-            launch(STORE, data=Path(folder) / "ours") as cluster,
+            launch(STORE, coordinate=False, data=Path(folder) / "ours") as cluster,
             cluster.connect("client-0") as client,
         ):
             await client.insert("word", [(n, *word) for n, word in enumerate(words)])

@@ -47,7 +47,7 @@ def _capped(cluster: RunningCluster, name: str) -> psutil.Process:
 async def _backlog(megabytes: int) -> list[Row]:
     """Fill an outbox while the receiver is down, restart the sender, and deliver everything."""
     with TemporaryDirectory() as folder:
-        async with launch(f"{PROGRAMS}:backlog", data=folder) as cluster:
+        async with launch(f"{PROGRAMS}:backlog", coordinate=False, data=folder) as cluster:
             process = _capped(cluster, "sender-0")
             sender = await cluster.connect("sender-0", timeout=120)
             cluster.kill("receiver-0")

@@ -70,7 +70,7 @@ def _start_up(name: str, target: str, coordinate: bool, turns: int) -> Row:
 
 
 async def _between_two_nodes(quick: bool) -> list[Row]:
-    async with launch(WIRE) as cluster:
+    async with launch(WIRE, coordinate=False) as cluster:
         near = await cluster.connect("near-0")
         far = await cluster.connect("far-0")
         rows = [await _echo(near, 2_000)]
@@ -138,7 +138,7 @@ async def _memory(strings: int) -> Row:
     The comparison is its memory after the first hundred thousand. This process plays the node that
     sends them.
     """
-    async with launch(WIRE) as cluster:
+    async with launch(WIRE, coordinate=False) as cluster:
         far = await cluster.connect("far-0")
         process = cluster.members["far-0"].process
         assert process is not None

@@ -61,7 +61,7 @@ def coordinate(
 def simulate(
     target: Any,
     *,
-    coordinate: bool = False,
+    coordinate: bool | None = None,
     mechanism: str = "",
     shards: int = 1,
     seeds: int | Sequence[int] = 200,
@@ -74,8 +74,9 @@ def simulate(
 ) -> Callable[[Callable[..., None]], Callable[..., None]]:
     """Run the decorated test once per seed, with a `SimulatedRun` as its first argument.
 
-    `target` is a Cluster, a Program class or the text of a target.  `coordinate`, `mechanism` and
-    `shards` insert coordination first.  Each run is then also compared with the original program.
+    `target` is a Cluster, a Program class or the text of a target.  A program runs coordinated,
+    and each run is also compared with the original program.  `coordinate=False` runs it as written.
+    `mechanism` and `shards` are as for `coordinate`.
     `converged` names collections that must be the same at all nodes of a role once the run is
     quiet.  `schedule` repeats the faults of an earlier run, instead of drawing new ones.  The test
     may be a method of a test class: then the run comes after `self`.

@@ -84,4 +84,4 @@ class OneLeader(Claims):
     unelected_leader(node, term) <= leads(node, term) & notin(elected(node, term))
 
 
-cluster = Cluster(node=Elector * 3).claiming(OneLeader)
+cluster = Cluster(node=Elector * 3).claiming(OneLeader).as_written()

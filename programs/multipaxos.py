@@ -284,4 +284,4 @@ class Client(Store, Watching):
     )
 
 
-cluster = Cluster(replica=Replica * 3, client=Client)
+cluster = Cluster(replica=Replica * 3, client=Client).as_written()

@@ -353,4 +353,4 @@ class Agreement(Claims):
     )
 
 
-cluster = Cluster(node=Node * 3).claiming(Agreement)
+cluster = Cluster(node=Node * 3).claiming(Agreement).as_written()

@@ -132,4 +132,4 @@ class Participant(Commit):
     done(tx, commit) <= outcome(tx, commit)
 
 
-cluster = Cluster(node=Manager * 3, participant=Participant * 3)
+cluster = Cluster(node=Manager * 3, participant=Participant * 3).as_written()

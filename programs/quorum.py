@@ -45,4 +45,4 @@ class Voter(Poll):
     Poll.vote(teller, ballot, here) <~ mine(ballot) & tellers(teller)
 
 
-cluster = Cluster(teller=Vote, voter=Voter * 5)
+cluster = Cluster(teller=Vote, voter=Voter * 5).as_written()

@@ -134,4 +134,4 @@ class Consumer(Seal):
     Seal.crew_received(member, here, group) <~ Seal.crew(_, member, group, _)
 
 
-cluster = Cluster(producer=Producer * 3, registrar=Registrar, consumer=Consumer * 2)
+cluster = Cluster(producer=Producer * 3, registrar=Registrar, consumer=Consumer * 2).as_written()

@@ -223,4 +223,5 @@ class Atomicity(Claims):
     )
 
 
-cluster = Cluster(coordinator=Coordinator, participant=Participant * 3).claiming(Atomicity)
+cluster = Cluster(coordinator=Coordinator, participant=Participant * 3)
+cluster = cluster.claiming(Atomicity).as_written()

@@ -48,7 +48,9 @@ def _rows(found: Found, things: str) -> Iterator[Row]:
 
 async def _played(replicas: int, clients: tuple[int, ...], turns: int, seconds: float) -> Found:
     found = {}
-    async with launch(f"{PROGRAM}:{REPLICAS[replicas]}", in_memory=True) as cluster:
+    async with launch(
+        f"{PROGRAM}:{REPLICAS[replicas]}", coordinate=False, in_memory=True
+    ) as cluster:
         client = await cluster.connect("client-0")
         await client.insert("word", [(n, f"key{n:05d}", f"val{n:05d}") for n in range(WORDS)])
         calls = Calls(client)

@@ -69,7 +69,7 @@ def figures(quick: bool) -> Iterator[Row]:
 async def _started(path: Path) -> tuple[float, float]:
     """Return the seconds until the node was ready, and its memory in MiB."""
     started = time.perf_counter()
-    async with launch(str(path), check=False) as cluster:
+    async with launch(str(path), coordinate=False, check=False) as cluster:
         seconds = time.perf_counter() - started
         async with cluster.connect("wide-0") as node:
             return seconds, (await node.status())["memory_bytes"] / 2**20

@@ -25,7 +25,11 @@ from bloomish.runtime.operate.backup import BackupReplicas, BackupResult, has_on
 from bloomish.runtime.operate.backup_files import is_backup
 from bloomish.runtime.operate.backup_rotation import kept_backup_warning
 from bloomish.runtime.operate.cluster_backup import ClusterBackupResult, Say, take_cluster_backup
-from bloomish.runtime.operate.cluster_choices import roles_with_choices, running_choices
+from bloomish.runtime.operate.cluster_choices import (
+    roles_with_choices,
+    running_choices,
+    with_running_mode,
+)
 from bloomish.runtime.operate.continuous.backup_folder import require_unreserved_file_name
 from bloomish.runtime.operate.continuous.follow_loop import run_continuous_backup
 from bloomish.runtime.operate.overwrite_guard import require_replaceable
@@ -158,7 +162,7 @@ def backup(
         )
     require_replaceable(target, "backup", is_backup)
     require_unreserved_file_name(resolve_links(target))
-    file = ClusterFile.read(cluster_file)
+    file = asyncio.run(with_running_mode(ClusterFile.read(cluster_file)))
     fresh = target_roles(load_target(file.spec), tuple(file.nodes))
     declared = roles_with_choices(file, asyncio.run(running_choices(file)))
     if all_nodes or not (group or log_only or (has_one_log(fresh) and has_one_log(declared))):

@@ -25,6 +25,7 @@ from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.network.cluster_file import BadClusterFile, ClusterFile
 from bloomish.runtime.network.node_directory import host_port_text
 from bloomish.runtime.node.group.storage_program import expand_groups
+from bloomish.runtime.node.replica.cluster_mode import with_mode
 from bloomish.runtime.operate.export.kubernetes import (
     APPLY,
     SECRET_FILES,
@@ -104,7 +105,7 @@ def export(
     Files of an earlier export are replaced, and no other file is. DIR/secrets stays, and so do the
     lines that you have added to the Dockerfile.
     """
-    file = ClusterFile.read(cluster, needs_nodes=False)
+    file = with_mode(ClusterFile.read(cluster, needs_nodes=False))
     if not file.tls and not insecure:
         raise BloomishError(
             f"{cluster} names no certificates, without which nodes accept no other machines",

@@ -77,8 +77,8 @@ def maelstrom(
     \b
     Examples:
         maelstrom test -w lin-kv --bin "$(which bloomish)" --node-count 5 --concurrency 4n \\
-            --nemesis partition -- maelstrom bloomish.programs.maelstrom.lin_kv --coordinate
-        bloomish maelstrom bloomish.programs.maelstrom.lin_kv --coordinate --workload lin-kv
+            --nemesis partition -- maelstrom bloomish.programs.maelstrom.lin_kv
+        bloomish maelstrom bloomish.programs.maelstrom.lin_kv --workload lin-kv
 
     In the first example, Maelstrom starts this command once for each node, in a folder of its own.
     So name a module, or give the whole path of a file. The second example needs no Maelstrom. It

@@ -8,6 +8,7 @@ from bloomish.cli.options import CLUSTER_FILE, DRY_RUN, REPORT_FORMAT, SecondsTy
 from bloomish.cli.printing import print_warning, report
 from bloomish.ir.errors import pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.replica.cluster_mode import with_mode
 from bloomish.runtime.operate.migration.migrate import Migration
 from bloomish.runtime.operate.migration.rolling import migrate_in_place
 
@@ -85,7 +86,7 @@ def migrate(
     If no table and no channel changes, the change can roll. Stop one node after the other, migrate
     it with `--node`, and start it again.
     """
-    file = ClusterFile.read(cluster_file)
+    file = with_mode(ClusterFile.read(cluster_file))
     if node is not None and not (to or chosen or absent):
         path = migrate_in_place(file, data, node, dry_run)
         text = f"{path}: {'would get' if dry_run else 'gets'} the new plan at its next start"

@@ -143,7 +143,6 @@ def node(
     \b
     A cluster file:
         program = "state.py"
-        coordinate = true
         [nodes]
         replica-0 = "10.0.0.1:7000"
         replica-1 = "10.0.0.2:7000"

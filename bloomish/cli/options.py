@@ -171,12 +171,15 @@ def coordination_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
     @functools.wraps(command)
     def with_spec(
-        target: str, coordinate: bool, mechanism: str | None, shards: int, **options: Any
+        target: str, coordinate: bool | None, mechanism: str | None, shards: int, **options: Any
     ) -> Any:
         return command(TargetSpec(target, coordinate, mechanism or "", shards), **options)
 
     insert = click.option(
-        "--coordinate", is_flag=True, help="First insert the coordination that TARGET needs."
+        "--coordinate/--no-coordinate",
+        default=None,
+        help="First insert the coordination that TARGET needs, or take it as written. Commands "
+        "that run a program coordinate it by default; check, explore and ldfi do not.",
     )
     return insert(MECHANISM(SHARDS(with_spec)))
 
@@ -196,7 +199,7 @@ def replay_command_line(**changes: Any) -> str:
         elif value in (None, ()) or value == parameter.get_default(context):
             continue
         elif isinstance(parameter, click.Option) and parameter.is_flag:
-            words.append(parameter.opts[0])
+            words.append((parameter.opts if value else parameter.secondary_opts)[0])
         elif parameter.multiple:
             words += [word for item in value for word in (parameter.opts[0], str(item))]
         else:

@@ -43,6 +43,7 @@ from bloomish.runtime.operate.cluster_backup import restore_cluster, send_cluste
 from bloomish.runtime.operate.cluster_choices import (
     backup_roles,
     roles_with_choices,
+    with_mode_of_backup,
 )
 from bloomish.runtime.operate.continuous.backup_folder import INDEX, BackupFolder, cluster_of_branch
 from bloomish.runtime.operate.continuous.damaged_backups import intact_index, intact_restore_point
@@ -272,7 +273,8 @@ def restore(
         raise click.UsageError("Give either --data or --send.")
     # The other files of a store lie beside the file that a link leads to.
     source = _backup_to_restore(resolve_links(backup), until, before)
-    file = ClusterFile.read(cluster_file)
+    copy = source if isinstance(source, Path) else source.folder.require_file(source.copy)
+    file = with_mode_of_backup(ClusterFile.read(cluster_file), copy)
     others = [
         _backup_to_restore(path, until if path.is_dir() else None, None)
         for path in map(resolve_links, other_stores)
@@ -298,7 +300,6 @@ def restore(
                 f"{source} has the stores of all nodes, and no tasks", fix="leave out `--new-salt`"
             )
         return _restore_all_nodes(source, file, data, dry_run)
-    copy = source if isinstance(source, Path) else source.folder.require_file(source.copy)
     # Nodes that wait for their stores run the plan of a new cluster.
     stored = roles_with_choices(file, StoredPlan()) if send else backup_roles(copy, file)
     declared = stored if has_one_log(stored) else roles_with_choices(file, StoredPlan())

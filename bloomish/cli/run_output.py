@@ -18,6 +18,7 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.client.client import Change
 from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.network.node_status import Status
+from bloomish.runtime.node.replica.inserted_mechanisms import mechanism_lines
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.operate.file_input import CollectionTarget
 from bloomish.targets.roles_and_nodes import Roles
@@ -144,6 +145,8 @@ class RunPrinter:
         self.print_message(
             f"{pluralize(len(cluster.members), 'node')} ready after {seconds:.1f} s: {names}"
         )
+        for line in mechanism_lines(role.program for role in cluster.roles.roles):
+            self.print_message(line)
 
     def print_summary(
         self,

@@ -122,8 +122,8 @@ def sim(
 
     \b
     Examples:
-        bloomish sim programs/first_come_lock.py --coordinate
-        bloomish sim programs/first_come_lock.py --faults network,crash=1 --trace run.jsonl
+        bloomish sim programs/first_come_lock.py
+        bloomish sim programs/first_come_lock.py --no-coordinate --trace run.jsonl
 
     A run fails if a row enters an `invariant`, if a node cannot go on, if the checksums of replicas
     differ, or if a function gives two results for the same arguments. It also fails if, at the end,
@@ -131,7 +131,7 @@ def sim(
     should have converged. The command then prints the seed, the fewest faults that still break the
     program, the derivation of a violated invariant, and a command that replays the run.
 
-    With --coordinate, each run is also compared with the original program. It fails if the inserted
+    A coordinated run is also compared with the original program. It fails if the inserted
     coordination invents or loses something, or if its plan or a verdict is not true. It also fails
     if it breaks one of the five guarantees, if a node waits without need, or if it never becomes
     quiescent. The report says what could not be judged. Last, the plan is rehearsed, as by
@@ -140,8 +140,8 @@ def sim(
     A service gets invented calls, --rows for each operation. A run fails if one machine could not
     have given its answers. An operation that never succeeded is not tested.
 
-    For a service, and with --coordinate, each eighth seed also tests progress: a majority of each
-    log is healthy, all other faults last, and the logs must go on.
+    For a service, and a coordinated program, each eighth seed also tests progress: a majority of
+    each log is healthy, all other faults last, and the logs must go on.
 
     Exit status: 0 if no run failed, 1 if one did, 3 if some property was never put to the test.
     It is also 3 if each run reached its limit with messages under way that no timer caused.
@@ -179,7 +179,8 @@ def sim(
     plays = seed is None and wanted is None and not last.violations
     report["not_as_told"] = list(_story_failures(settings, stories, seeds)) if plays else []
     with showing_progress(None):
-        rehearsal = _rehearsal_of(target) if plays and not feeds else None
+        is_planned = cluster.original is not None or cluster.batch is not None
+        rehearsal = _rehearsal_of(target) if is_planned and plays and not feeds else None
     report["rehearsal"] = rehearsal_data(rehearsal)
     failed = last.violations or report["not_as_told"] or (rehearsal and rehearsal.difference)
     is_complete = tried.complete and not (report["undecided"] or report["cut_short"])
@@ -197,13 +198,11 @@ def sim(
 
 
 def _rehearsal_of(spec: TargetSpec) -> Rehearsal | None:
-    """Rehearse the plan that the simulated nodes have run, if there is one."""
-    plain = load(spec.text) if spec.coordinate else None
-    if plain is None or any(compiled.program.service for compiled in plain.programs):
-        return None
+    """Rehearse the plan that the simulated nodes have run."""
     from bloomish.analysis.check_pipeline import as_deployment  # late: the prover is slow to import
 
-    after, _, unwritten = load_for_simulation(plain, spec)
+    plain = load(spec.text)
+    after, _, unwritten = load_for_simulation(plain, plain.with_default_mode(spec))
     return cached_rehearsal(as_deployment(plain), after, unwritten, spec.mechanism)
 
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import click
 
-from bloomish.analysis.load_with_coordination import load_target
+from bloomish.analysis.load_with_coordination import load_in_default_mode
 from bloomish.cli.options import (
     EVALUATOR,
     FORMAT,
@@ -141,7 +141,7 @@ def torture(
     \b
     Examples:
         bloomish torture programs/register.py
-        bloomish torture programs/register.py --coordinate
+        bloomish torture programs/register.py
         bloomish torture programs/multipaxos.py --size replica=5 --size client=2 --runs 20
 
     The history of the clients' operations is then checked for linearizability. A service needs no
@@ -150,7 +150,9 @@ def torture(
     Exit status: 0 if every history is linearizable and every client got an answer after the last
     fault, 1 if not, 3 if a check reached its limit first, or if an operation was never answered.
     """
-    declared = resize_cluster(target_roles(load_target(target)), dict(map(_parse_role_size, sizes)))
+    declared = resize_cluster(
+        target_roles(load_in_default_mode(target)), dict(map(_parse_role_size, sizes))
+    )
     _check_folders(data, histories)
     wanted = None
     if schedule is not None:

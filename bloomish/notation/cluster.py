@@ -74,6 +74,7 @@ class Cluster(Displayed):
             )
         self.roles = {name: self._validate_role(name, program) for name, program in roles.items()}
         self.claims: CompiledClaims | None = None
+        self.runs_as_written = False
         self._check_rosters()
         self._check_channels()
         for role in self.roles.values():
@@ -96,6 +97,15 @@ class Cluster(Displayed):
         claimed = copy.copy(self)
         claimed.claims = compile_claims(claims, programs, left_open)
         return claimed
+
+    def as_written(self) -> Cluster:
+        """Return this cluster without inserted coordination, for rules that handle all faults.
+
+        It then runs as with `--no-coordinate`: messages may be lost, repeated and reordered.
+        """
+        written = copy.copy(self)
+        written.runs_as_written = True
+        return written
 
     def compile(self, name: str = "cluster") -> CompiledCluster:
         """Return the deployment as data."""

@@ -9,7 +9,7 @@ import re
 import sys
 import types
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -42,6 +42,17 @@ class Target:
     diagnostics: Mapping[str, tuple[Diagnostic, ...]] = field(default_factory=dict, compare=False)
     uncoordinated: Target | None = field(default=None, compare=False, repr=False)
     """The target as it was written, if this one has been coordinated."""
+    runs_as_written: bool = field(default=False, compare=False)
+    """Whether the source states that mode, or has a notation that cannot answer a plan."""
+
+    def with_default_mode(self, spec: TargetSpec) -> TargetSpec:
+        """Return the spec for a new cluster.  It is coordinated unless somebody asks for less.
+
+        A service needs no plan, because it is compiled with its log.
+        """
+        has_service = any(compiled.program.service for compiled in self.programs)
+        is_decided = spec.coordinate is not None or self.runs_as_written or has_service
+        return spec if is_decided else replace(spec, coordinate=True)
 
     def as_written(self) -> Target:
         """Return the target without coordination.  If possible, do not run its file again."""
@@ -96,7 +107,7 @@ def load(target: str) -> Target:
                 f"{where}: the file is too large, or an expression is nested deeper than the "
                 f"limit of {EXPRESSION} operators"
             ) from None
-        return Target(TargetSpec(target), programs, None, warnings)
+        return Target(TargetSpec(target), programs, None, warnings, runs_as_written=True)
     path = Path(where)
     folder = path.is_dir() and not (path / "__init__.py").exists()
     if suffix == ".py" or os.sep in where or path.is_file() or folder:
@@ -147,7 +158,7 @@ def all_targets(file: str, module: types.ModuleType) -> list[Target]:
         classes = [role.program for role in cluster.roles.values()]
         if is_module_of(cluster.span.file, module) or any(cls in classes for cls in alone):
             alone = [cls for cls in alone if cls not in classes]
-            targets.append(_cluster_target(f"{file}:{name}", name, cluster))
+            targets.append(cluster_target(f"{file}:{name}", name, cluster))
     if not targets and len(alone) == 1:
         return [_program_target(file, alone[0])]
     return targets + [_program_target(f"{file}:{cls.__name__}", cls) for cls in alone]
@@ -177,9 +188,9 @@ def _select_from_module(target: str, module: types.ModuleType, name: str) -> Tar
         for part in name.split("."):
             value = getattr(value, part, None)
         if isinstance(value, Cluster):
-            return _cluster_target(target, name, value)
+            return cluster_target(target, name, value)
         if isinstance(value, RoleNodes):
-            return _cluster_target(target, name, Cluster(**{value.program.__name__.lower(): value}))
+            return cluster_target(target, name, Cluster(**{value.program.__name__.lower(): value}))
         if isinstance(value, ProgramMeta):
             return _program_target(target, value)
         raise BloomishError(
@@ -187,7 +198,7 @@ def _select_from_module(target: str, module: types.ModuleType, name: str) -> Tar
         )
     if len(clusters) == 1:
         ((only, cluster),) = clusters.items()
-        return _cluster_target(target, only, cluster)
+        return cluster_target(target, only, cluster)
     if not clusters:
         outer = _top_level_programs(programs)
         if len(outer) == 1:
@@ -206,11 +217,12 @@ def _program_target(target: str, cls: type[Any]) -> Target:
     return Target(TargetSpec(target), (compiled(cls),), diagnostics=warnings_by_program([cls]))
 
 
-def _cluster_target(target: str, name: str, cluster: Cluster) -> Target:
+def cluster_target(target: str, name: str, cluster: Cluster) -> Target:
     compiled_cluster = cluster.compile(name)
     programs = {id(role.program): compiled(role.program) for role in cluster.roles.values()}
     diagnostics = warnings_by_program(role.program for role in cluster.roles.values())
-    return Target(TargetSpec(target), tuple(programs.values()), compiled_cluster, (), diagnostics)
+    found = Target(TargetSpec(target), tuple(programs.values()), compiled_cluster, (), diagnostics)
+    return replace(found, runs_as_written=cluster.runs_as_written)
 
 
 def _top_level_programs(programs: dict[str, Any]) -> list[Any]:

@@ -9,21 +9,26 @@ from bloomish.ir.errors import BloomishError
 class TargetSpec:
     """A TARGET and the coordination to insert into it.
 
+    `coordinate` is None if the user has not stated a mode.  A command that runs the target then
+    decides: see `Target.with_default_mode`.  All others take the program as written.
     `mechanism` forces one of "paxos", "2pc", "seal" and "fifo"; "" lets the analysis choose.
     `shards` is the number of logs that share the commands by key.
     """
 
     text: str
-    coordinate: bool = False
+    coordinate: bool | None = False
     mechanism: str = ""
     shards: int = 1
 
     def __post_init__(self) -> None:
-        if not self.coordinate and (self.mechanism or self.shards != 1):
+        if not (self.mechanism or self.shards != 1):
+            return
+        if self.coordinate is False:
             raise BloomishError(
-                "a mechanism or a number of shards is given, but no coordination is asked for",
-                fix="add `--coordinate`, or `coordinate=True` in Python",
+                "a mechanism or a number of shards is given, but coordination is switched off",
+                fix="leave out `--no-coordinate`, or `coordinate=False` in Python",
             )
+        object.__setattr__(self, "coordinate", True)
 
     @property
     def options(self) -> list[str]:

@@ -88,4 +88,4 @@ class Member(Program):
     leader(peer) <= detector.leader(peer)
 
 
-cluster = Cluster(member=Member * 3)
+cluster = Cluster(member=Member * 3).as_written()

@@ -1,7 +1,6 @@
 """The cluster file: which program a cluster runs, and where its nodes listen.
 
     program = "state.py"
-    coordinate = true
 
     [nodes]
     replica-0 = "10.0.0.1:7000"
@@ -76,6 +75,8 @@ class ClusterFile:
     """The file that has been read."""
     secret: str = field(default="", repr=False)
     """What each connection must send.  It keeps other users of a machine away from a run."""
+    has_default_mode: bool = field(default=False, compare=False)
+    """Whether `spec` is coordinated although the file does not say so: see `cluster_mode.py`."""
 
     @property
     def directory(self) -> Directory:
@@ -107,7 +108,7 @@ class ClusterFile:
             "name": self.name,
             "secret": self.secret,
             "program": spec.text,
-            "coordinate": spec.coordinate,
+            "coordinate": None if self.has_default_mode else spec.coordinate,
             "with": spec.mechanism,
             "shards": spec.shards if spec.shards != 1 else None,
         }
@@ -116,7 +117,8 @@ class ClusterFile:
             "tls": self.tls and {"folder": self.tls},
             "limits": self.limits,
         }
-        return tomli_w.dumps({key: value for key, value in (top | tables).items() if value})
+        entries = (top | tables).items()
+        return tomli_w.dumps({key: value for key, value in entries if value or value is False})
 
 
 @dataclass
@@ -172,7 +174,7 @@ def _parse_cluster_file(data: Mapping[str, Any], path: Path, needs_nodes: bool) 
     program = data.get("program", SHARED_STATE)
     spec = TargetSpec(
         absolute_target(program, folder),
-        data.get("coordinate", program == SHARED_STATE),
+        data.get("coordinate", program == SHARED_STATE or None),
         data.get("with", ""),
         data.get("shards", 1),
     )

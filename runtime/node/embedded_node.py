@@ -16,6 +16,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.replica.cluster_mode import with_mode_of_node
 from bloomish.runtime.node.replica.node_plan import load_node_program
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.startup import NodeOptions, run_until_stopped
@@ -47,6 +48,7 @@ class JoinedNode(RemoteNode):
         def on_start(node: Node) -> None:
             loop.call_soon_threadsafe(self._on_started, node)
 
+        self._file = await with_mode_of_node(self._file, self._name, options.data)
         # Load the program in this thread, because the user's file may set signal handlers, or this
         # thread may be in the middle of importing it.
         program = self._load_program(options)

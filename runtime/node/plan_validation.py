@@ -1,22 +1,28 @@
 """Keeps a node from starting with a plan that `bloomish coordinate` refuses after trying it.
 
-A node starts with a plan that only has gaps, but warns.
+A new cluster does not start while its plan has an open choice.  With other gaps, a node warns.
 """
 
 import logging
 import os
 from collections.abc import Sequence
+from pathlib import Path
 
 from bloomish.analysis.load_with_coordination import (
     NOT_APPLIED,
     cannot_coordinate_error,
     has_applied_saved_plan,
+    open_warnings,
     refusals_text,
     take_planner_report,
 )
-from bloomish.analysis.plan_gaps import HAS_WARNED
+from bloomish.analysis.plan_gaps import HAS_WARNED, require_answers
 from bloomish.analysis.precomputed_plan import SPEC
 from bloomish.analysis.result_cache import cached_message, plan_cache_file
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.replica.cluster_mode import mode_of_peers
+from bloomish.runtime.store.upgrade import saved_note
 from bloomish.targets.program_loading import Target
 from bloomish.targets.target_spec import TargetSpec
 
@@ -51,6 +57,21 @@ def load_validated_target(target: Target) -> Target:
     if found := cached_message(_question(plain, spec), plain, why):
         raise cannot_coordinate_error(spec, found)
     return target
+
+
+async def require_answers_or_cluster(
+    file: ClusterFile, name: str, data: Path | None, target: Target
+) -> None:
+    """Raise if a node would begin a new cluster, whose plan has an open choice."""
+    if HAS_WARNED in os.environ or (data and saved_note(data / f"{name}.sqlite", "format")):
+        return
+    try:
+        require_answers(open_warnings(target), "a new cluster")
+    except BloomishError as error:
+        if await mode_of_peers(file, name) is None:
+            raise BloomishError(
+                f"{error}\nIf the cluster is not new, start {name} after a node that has its data."
+            ) from None
 
 
 def warn_of_gaps(name: str, gaps: Sequence[str]) -> None:

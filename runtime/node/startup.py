@@ -65,12 +65,14 @@ from bloomish.runtime.node.group.storage_program import (
     machine_independent_version_name,
 )
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.plan_validation import warn_of_gaps
+from bloomish.runtime.node.plan_validation import require_answers_or_cluster, warn_of_gaps
 from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
 from bloomish.runtime.node.replica.adopted_plan import adopt_choices
 from bloomish.runtime.node.replica.backup_log_buffer import LogTail
 from bloomish.runtime.node.replica.checksum_exchange import compare_periodically
+from bloomish.runtime.node.replica.cluster_mode import unstated_race_remark, with_mode_of_node
 from bloomish.runtime.node.replica.folder_origin import folder_origin
+from bloomish.runtime.node.replica.inserted_mechanisms import mechanism_lines
 from bloomish.runtime.node.replica.log_bootstrap import RETRY, LogBootstrap
 from bloomish.runtime.node.replica.log_discovery import (
     log_collections_named,
@@ -299,7 +301,9 @@ def make_node(
             planned = hosted_program(version, newest.hosted) if newest.hosted else version
             planned = replace(planned, kept=newest.kept, seals=newest.seals)
             coming = None if newest.hosted else newest
-            context.greeter = PlanHandshake(context, greetings, planned, asks, coming)
+            context.greeter = PlanHandshake(
+                context, greetings, planned, asks, coming, file.has_default_mode
+            )
     node = Node(
         _with_stopped_timers(program) if options.is_drained else program,
         evaluator,
@@ -501,6 +505,7 @@ async def serve_node(
 
     with open_listener() as listener:
         gc.disable()  # almost everything that is made here stays as long as the node
+        file = await with_mode_of_node(file, name, options.data)
         reason = await run_until_stopped(file, name, options, listener, told_to_stop, on_start)
         status = 1 if reason else 0
     if any(running_tasks):
@@ -575,7 +580,13 @@ async def run_until_stopped(
     # Load the program only once, because somebody may replace its files while the node runs.
     declared, newest = program or load_node_program(file, name, options.data)
     if not options.has_cluster_plan:
+        await require_answers_or_cluster(file, name, options.data, declared.target)
         warn_of_gaps(name, newest.gaps or ())
+        for line in mechanism_lines([(newest.hosted or newest).program]):
+            logging.getLogger("bloomish.coordination").info("%s", line)
+    if remark := unstated_race_remark(declared.target):
+        logging.getLogger("bloomish.coordination").warning("%s %s", name, remark)
+        newest = replace(newest, remark=remark)
     loaded = dict(declared.rosters), newest
     logs = [
         tuple(role.nodes) for role in declared.roles if role.nodes and log_prefixes(role.program)
@@ -662,9 +673,13 @@ async def run_until_stopped(
                 await node.close(LAST_WORDS)
                 node.waiting.install_restored_store(group)
                 node.log.info("this node starts with the store of a restore")
-                if newest.planned is not None:  # that store may keep another plan
+                if newest.planned is not None:  # that store may keep another plan, or mode
+                    if file.has_default_mode:
+                        unstated = replace(file, spec=replace(file.spec, coordinate=None))
+                        file = await with_mode_of_node(unstated, name, options.data)
                     program = load_node_program(file, name, options.data)
-                    if program[1].name != newest.name or program[1].kept != newest.kept:
+                    is_same = program[1].name == newest.name and program[1].kept == newest.kept
+                    if not (is_same and file.spec.coordinate):
                         break
                 handover = UpgradeHandover()
                 continue

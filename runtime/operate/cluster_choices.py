@@ -6,13 +6,16 @@ that plan, too.
 
 import asyncio
 import json
+import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import reduce
 from operator import or_
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
+from zipfile import BadZipFile, ZipFile
 
 from bloomish import ir
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
@@ -32,6 +35,7 @@ from bloomish.runtime.earlier_releases.export_plans import (
 from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.adopted_plan import node_version
+from bloomish.runtime.node.replica.cluster_mode import mode_of_stores, with_mode
 from bloomish.runtime.node.replica.inserted_mechanisms import dropped_coordination
 from bloomish.runtime.node.replica.node_plan import load_node_program, replay
 from bloomish.runtime.node.replica.plan_record import PLAN, PlanRecord, recorded_plan
@@ -66,22 +70,52 @@ def roles_with_one_log(file: ClusterFile, kept: StoredPlan) -> Roles:
     return declared if has_one_log(declared) else roles_with_choices(file, StoredPlan())
 
 
-async def running_choices(file: ClusterFile) -> StoredPlan:
-    """Return the choices of the plan that the nodes run."""
+async def _told_choices(file: ClusterFile) -> list[NodeChoices | None]:
+    """Return the choices of each node that answers: None if it runs as written."""
+    answers: list[NodeChoices | None] = []
 
-    async def ask(name: str) -> StoredPlan:
+    async def ask(name: str) -> None:
         with suppress(RequestFailed, TimeoutError, OSError):
             async with (
                 asyncio.timeout(node_timeout(STATUS_TIMEOUT)),
                 as_operator(name, cluster=file.directory, tls=file.tls, wait=False) as node,
             ):
-                told = node.plan_choices and NodeChoices.from_data(name, node.plan_choices)
-                if told:
-                    return told.plan
-        return StoredPlan()
+                told = node.plan_choices
+                answers.append(NodeChoices.from_data(name, told) if told else None)
 
-    names = file.nodes if _has_inserted_plan(file) else ()
-    return reduce(or_, await asyncio.gather(*map(ask, names)), StoredPlan())
+    await asyncio.gather(*map(ask, file.nodes))
+    return answers
+
+
+async def running_choices(file: ClusterFile) -> StoredPlan:
+    """Return the choices of the plan that the nodes run."""
+    answers = await _told_choices(file) if _has_inserted_plan(file) else []
+    return reduce(or_, (told.plan for told in answers if told), StoredPlan())
+
+
+async def with_running_mode(file: ClusterFile) -> ClusterFile:
+    """Return a file with the mode in which its nodes run."""
+    new = with_mode(file)
+    answers = await _told_choices(file) if new.has_default_mode else []
+    return file if answers and not any(answers) else new
+
+
+def with_mode_of_backup(file: ClusterFile, backup: Path) -> ClusterFile:
+    """Return a file with the mode of the nodes that have written a backup or a store."""
+    if not (new := with_mode(file)).has_default_mode or not backup.is_file():
+        return new
+    with backup.open("rb") as content:
+        is_store = content.read(len(SQLITE)) == SQLITE
+    # A look into a store may create files beside it.  An export is no archive, and tells no mode.
+    with TemporaryDirectory() as folder, suppress(BadZipFile, EOFError, ValueError):
+        if is_store:
+            copy = shutil.copy(backup, Path(folder, "copy.sqlite"))
+        else:
+            with ZipFile(backup) as archive:
+                stores = (one for one in archive.infolist() if one.filename.endswith(".sqlite"))
+                copy = Path(archive.extract(min(stores, key=lambda one: one.file_size), folder))
+        return with_mode(file, mode_of_stores([copy]))
+    return new
 
 
 def backup_roles(backup: Path, file: ClusterFile) -> Roles:
@@ -208,6 +242,7 @@ def version_for_import(file: ClusterFile, store: Path, lines: Iterable[str]) -> 
     A store that exists goes on with its plan, as its peers do.  A new one gets the exported plan.
     """
     node = store.stem
+    file = with_mode(file, mode_of_stores([store]))
     if not file.spec.coordinate or any(
         one.program.service for one in load(file.spec.text).programs
     ):

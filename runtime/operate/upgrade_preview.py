@@ -38,6 +38,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.standalone_store import is_member_store, write_standalone_store
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
+from bloomish.runtime.node.replica.cluster_mode import with_mode
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     dropped_coordination,
     moved_commands,
@@ -82,6 +83,7 @@ from bloomish.runtime.operate.backup_files import (
 )
 from bloomish.runtime.operate.cluster.command_client import as_client
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
+from bloomish.runtime.operate.cluster_choices import with_mode_of_backup, with_running_mode
 from bloomish.runtime.operate.mechanism_changes import REORDER, mechanism_changes
 from bloomish.runtime.operate.migrated_task_keys import rekeyed_tasks
 from bloomish.runtime.operate.restart_order import NewChannel, new_channels, restart_order
@@ -207,8 +209,8 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
     """Compare a target with an old source, a backup or the cluster in a cluster file."""
     found = UpgradePreview()
     path = Path(old)
-    if path.suffix == ".toml" and path.is_file() and not target.coordinate:
-        target = replace(ClusterFile.read(path).spec, text=target.text)
+    if target.coordinate is None:
+        target = _in_coming_mode(target, path)
     new = _versions_of(load_target(target))
     sources = {role: version.program for role, version in new.items()}
     if target.coordinate and not any(program.service for program in sources.values()):
@@ -259,6 +261,16 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
     found.restart_order = order or []
     found.can_roll &= order is not None
     return found
+
+
+def _in_coming_mode(target: TargetSpec, old: Path) -> TargetSpec:
+    """Return a spec with the mode of a running cluster or a backup, or else of a new cluster."""
+    if old.suffix == ".toml" and old.is_file():
+        file = ClusterFile.read(old)
+        file = replace(file, spec=replace(file.spec, text=target.text))
+        return asyncio.run(with_running_mode(file)).spec
+    file = ClusterFile(target, {})
+    return (with_mode(file) if old.suffix == ".py" else with_mode_of_backup(file, old)).spec
 
 
 def _versions_of(target: Target) -> dict[str, Version]:

@@ -49,7 +49,7 @@ def test_check_leaves_ghosts_out_and_sim_tests_them(tmp_path, capsys):
     path = target(tmp_path, "ghost(first, overtaken)")
     verdicts = bloomish.check(path).verdicts
     assert [(one.collection, one.word) for one in verdicts] == [("receiver.shown", "monotone")]
-    assert run(["sim", path, "--faults", "split=1,loss=0.5"]) == 1
+    assert run(["sim", "--no-coordinate", path, "--faults", "split=1,loss=0.5"]) == 1
     assert "overtaken" in capsys.readouterr().out
 
 

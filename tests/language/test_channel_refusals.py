@@ -129,7 +129,20 @@ def test_why_names_the_rule_that_has_refused_a_row(tmp_path, capsys):
     (program := tmp_path / "bank.py").write_text(text(RULES))
     (rows := tmp_path / "rows.csv").write_text("id,account,cents\n7,ada,11\n")
     trace = ["--trace", str(tmp_path / "run.jsonl")]
-    run(["sim", str(program), "--seed", "0", "--faults", "none", "--feed", f"pay={rows}", *trace])
+    run(
+        [
+            "sim",
+            "--no-coordinate",
+            str(program),
+            "--seed",
+            "0",
+            "--faults",
+            "none",
+            "--feed",
+            f"pay={rows}",
+            *trace,
+        ]
+    )
     capsys.readouterr()
     assert run(["why", 'declined(7, "little")', *trace]) == 0
     reason = capsys.readouterr().out

@@ -516,7 +516,9 @@ def test_a_history_is_the_old_one_or_the_new_one_and_never_a_foreign_file(
         """Start no nodes.  They would take seconds, and write only to a temporary folder."""
 
     def torture(_):
-        status = command("torture", f"{ONE_PLACE}:durable", "--histories", tmp_path)[0]
+        status = command(
+            "torture", "--no-coordinate", f"{ONE_PLACE}:durable", "--histories", tmp_path
+        )[0]
         return (0 if status in (1, 3) else status,)
 
     monkeypatch.setattr("bloomish.runtime.simulation.torture.run._run", no_processes)

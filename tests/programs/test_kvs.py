@@ -14,7 +14,10 @@ TARGET = "bloomish.programs.kvs"
 
 def test_what_is_put_is_acknowledged_and_got() -> None:
     async def session() -> None:
-        async with launch(TARGET) as cluster, cluster.connect("client-0") as client:
+        async with (
+            launch(TARGET, coordinate=False) as cluster,
+            cluster.connect("client-0") as client,
+        ):
             done, answer = client.watch("done"), client.watch("answer")
             await client.insert("want", [(1, "colour", "red")])
             assert await done.take(1) == [(1,)]
@@ -33,7 +36,10 @@ def test_what_is_put_is_acknowledged_and_got() -> None:
 @pytest.mark.slow
 def test_of_the_puts_that_share_a_tick_the_latest_request_wins() -> None:
     async def session() -> None:
-        async with launch(TARGET) as cluster, cluster.connect("client-0") as client:
+        async with (
+            launch(TARGET, coordinate=False) as cluster,
+            cluster.connect("client-0") as client,
+        ):
             done = client.watch("done")
             await client.insert("want", [(n, "key", f"value {n}") for n in range(1, 10)])
             await done.take(9)
@@ -46,7 +52,7 @@ def test_of_the_puts_that_share_a_tick_the_latest_request_wins() -> None:
 @pytest.mark.slow
 def test_the_store_outlives_its_process(tmp_path: Path) -> None:
     async def session() -> None:
-        async with launch(TARGET, data=tmp_path, restart="on-failure") as cluster:
+        async with launch(TARGET, coordinate=False, data=tmp_path, restart="on-failure") as cluster:
             async with cluster.connect("client-0") as client:
                 done, answer = client.watch("done"), client.watch("answer")
                 await client.insert("want", [(1, "colour", "red")])

@@ -24,8 +24,7 @@ def unpacked(release, name, tmp_path):
 
 def cluster_file(scenario, folder):
     lines = [f"program = {json.dumps(str(scenario.target))}"]
-    if scenario.coordinate:
-        lines += ["coordinate = true", f"shards = {scenario.shards}"]
+    lines += [f"coordinate = {json.dumps(scenario.coordinate)}", f"shards = {scenario.shards}"]
     lines.append("[nodes]")
     lines += (f'{name} = "127.0.0.1:{free_port()}"' for name in sorted(scenario.nodes))
     (folder / "cluster.toml").write_text("\n".join(lines))

@@ -199,6 +199,20 @@ def commit_paths(program: ir.Program) -> dict[str, str]:
     }
 
 
+def mechanism_lines(programs: Iterable[ir.Program]) -> list[str]:
+    """Return a line for each inserted log and commit in which some programs take part."""
+    logs: set[str] = set()
+    parts: dict[str, set[str]] = {}
+    for program in programs:
+        logs.update(_inserted_log_paths(program))
+        for label, path in commit_paths(program).items():
+            parts.setdefault(path, set()).update(filter(is_users, [label]))
+    return [
+        *(f"a log orders the writes at {role}, which needs a majority" for role in sorted(logs)),
+        *(f"a commit makes {' and '.join(sorted(labels))} atomic" for labels in parts.values()),
+    ]
+
+
 def channels_replaced_by_parts(saved: ir.Program, program: ir.Program) -> frozenset[str]:
     """Return the channels that a stored program reads, and a new one takes only as parts."""
     return frozenset(

@@ -190,7 +190,8 @@ class PlanHandshake:
     """Adds the comparison of choices to the handshake of a node.
 
     With `asks`, the node has an empty disk, and has not taken the choices of its peers yet.
-    `offered` is the version to which its log will switch.
+    `offered` is the version to which its log will switch.  With `has_default_mode`, no line says
+    that the node is coordinated, so a peer that runs as written is no step of a planned update.
     """
 
     def __init__(
@@ -200,7 +201,9 @@ class PlanHandshake:
         version: Version,
         asks: bool,
         offered: Version | None = None,
+        has_default_mode: bool = False,
     ) -> None:
+        self._has_default_mode = has_default_mode
         self._context = context
         self._disks = disks
         self._node_of = context.directory.address_of
@@ -251,6 +254,14 @@ class PlanHandshake:
                 return (
                     f"its log takes {', '.join(sorted(new))} once all replicas have the new rules"
                 )
+        elif greeting and self._has_default_mode:
+            own = self._context.address
+            refusal = self._context.plan_conflicts[peer] = Message(
+                f"{own} runs coordinated, and {peer} as written. So they exchange no rows",
+                f"if {own} has begun with an empty disk, stop it, move its store away, and start "
+                f"it again while {peer} runs. Otherwise give both the same cluster file",
+            )
+            return refusal
         return self._disks.on_handshake(peer, greeting)
 
     def _compare_locks(self, peer: str, greeting: Mapping[str, Any]) -> str:

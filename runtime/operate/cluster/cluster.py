@@ -26,6 +26,7 @@ from bloomish.analysis.load_with_coordination import (
     CannotBeCoordinated,
     load_target,
     missing_coordination_warning,
+    open_warnings,
 )
 from bloomish.analysis.plan_gaps import require_answers
 from bloomish.output_files import PRIVATE, replace_file, resolve_links
@@ -37,6 +38,7 @@ from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.group.storage_program import LOG
 from bloomish.runtime.node.plan_validation import load_validated_target
+from bloomish.runtime.node.replica.cluster_mode import mode_of_stores
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.plan_record import recorded_target
 from bloomish.runtime.node.status.group_status import hosted_nodes, primary_by_node
@@ -152,7 +154,7 @@ class RunningCluster:
             require_generated_cluster_file(self._settings.cluster_file)
         names = self.roles.process_names
         if not (self.data and any(_has_store(self.data, name) for name in names)):
-            require_answers(self.roles.target.warnings, "a new cluster")
+            require_answers(open_warnings(self.roles.target), "a new cluster")
         self._start_trace()
         self._make_temporary_folder()
         data = self.data
@@ -616,12 +618,20 @@ def _all_run_newest_version(statuses: Mapping[str, Status]) -> bool:
 def roles_to_launch(spec: TargetSpec, data: str | Path | None) -> Roles:
     """Load the roles of a target, with the coordination that its spec asks for.
 
-    A store may have recorded the plan.  If a new plan is refused, each node with a store decides.
+    Stores keep their mode, and may have recorded the plan.  If a new plan is refused, each node
+    with a store decides.
     """
+    plain = None
+    if spec.coordinate is None:
+        stored = mode_of_stores(Path(data).glob("*.sqlite") if data is not None else ())
+        if stored is None:
+            spec = (plain := load(spec.text)).with_default_mode(spec)
+        elif stored:
+            spec = replace(spec, coordinate=True)
     if data is not None and (recorded := recorded_target(spec, Path(data))):
         return target_roles(recorded)
     try:
-        return target_roles(load_validated_target(load_target(spec)))
+        return target_roles(load_validated_target(load_target(spec, plain=plain)))
     except CannotBeCoordinated:
         declared = target_roles(replace(load(spec.text), spec=spec))
         if data is None or not any(_has_store(Path(data), node) for node in declared.nodes):

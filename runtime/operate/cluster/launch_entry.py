@@ -30,8 +30,9 @@ log = logging.getLogger("bloomish.cluster")
 class launch:
     """Run a target's nodes as processes of this machine: `async with launch(target) as cluster`.
 
-    `target` is a TARGET, or the roles of a target that is already loaded. `coordinate`, `mechanism`
-    and `shards` insert coordination first, as the options of `bloomish run` do.
+    `target` is a TARGET, or the roles of a target that is already loaded. A program runs
+    coordinated, unless `coordinate` is False. `mechanism` and `shards` are as `--with` and
+    `--shards` of `bloomish run`.
 
     - `evaluator`: "auto", "engine" or "reference".
     - `data`: folder for durable tables. Without it they are in a temporary folder, until the end
@@ -43,7 +44,7 @@ class launch:
     - `tls`: folder of certificates.
     - `restart`: whether a node that dies is started again.
     - `report`: takes each message for the user; by default a warning is logged.
-    - `check`: warn of outputs that need coordination, unless `coordinate` has inserted it.
+    - `check`: warn of outputs that need coordination, if the program runs as written.
     - `limits`: values that replace those of `network.context.Limits`.
     - `log_rows`: show rows in the output of the nodes. They may hold secrets.
     - `routes`: changes the addresses under which nodes reach each other, to put a proxy in between.
@@ -53,7 +54,7 @@ class launch:
         self,
         target: str | Path | Roles,
         *,
-        coordinate: bool = False,
+        coordinate: bool | None = None,
         mechanism: str = "",
         shards: int = 1,
         evaluator: str = "auto",

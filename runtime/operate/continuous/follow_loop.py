@@ -26,7 +26,11 @@ from bloomish.runtime.node.replica.log_history import LogHistory
 from bloomish.runtime.operate.backup import BackupReplicas, run_in_thread, take_backup
 from bloomish.runtime.operate.cluster.command_client import as_client
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
-from bloomish.runtime.operate.cluster_choices import roles_with_one_log, running_choices
+from bloomish.runtime.operate.cluster_choices import (
+    roles_with_one_log,
+    running_choices,
+    with_running_mode,
+)
 from bloomish.runtime.operate.continuous.backup_folder import (
     COPY,
     FULL_DISK,
@@ -74,7 +78,7 @@ async def run_continuous_backup(
     With a `group`, follow only that group of a partitioned service.  Only with `log_only` may the
     cluster have other nodes with durable tables.
     """
-    file = ClusterFile.read(cluster_file)
+    file = await with_running_mode(ClusterFile.read(cluster_file))
     kept = await running_choices(file)
     replicas = BackupReplicas.from_roles(roles_with_one_log(file, kept), group)
     if replicas.left_out and not log_only:
@@ -301,7 +305,7 @@ class _FollowLoop:
     async def _reload_cluster(self) -> None:
         """Read the cluster file and the program again."""
         try:
-            self._file = ClusterFile.read(self._cluster_file)
+            self._file = await with_running_mode(ClusterFile.read(self._cluster_file))
             kept = await running_choices(self._file)
             declared = await asyncio.to_thread(roles_with_one_log, self._file, kept)
             self._replicas = BackupReplicas.from_roles(declared, self._replicas.only_group)

@@ -38,9 +38,14 @@ def load_with_original(
 
     For `nodes` and `several`, see `cluster_of_target`.
     """
-    plain = load(spec.text) if spec.coordinate else None
-    if plain is None or any(compiled.program.service for compiled in plain.programs):
-        return cluster_of_target(load_target(spec), nodes, several)
+    plain = load(spec.text)
+    spec = plain.with_default_mode(spec)
+    if not spec.coordinate or any(compiled.program.service for compiled in plain.programs):
+        return cluster_of_target(load_target(spec, plain=plain), nodes, several)
+    if plain.cluster is None and (size := len(cluster_of_target(plain, nodes, several).nodes)) > 1:
+        from bloomish.analysis.check_pipeline import as_deployment  # late: slow to import
+
+        return coordinate_with_original(target_for_cluster(spec, as_deployment(plain, size)), spec)
     after, verdicts, unwritten = load_for_simulation(plain, spec)
     return attach_original(plain, after, verdicts, spec, nodes, unwritten)
 

@@ -30,8 +30,9 @@ above one gives the same result."""
 
 def load_program(spec: TargetSpec) -> Compiled:
     """Return the program of all nodes, with its coordination."""
-    plain = _single_role_program(load(spec.text))
-    if not spec.coordinate:
+    target = load(spec.text)
+    plain = _single_role_program(target)
+    if not (spec := target.with_default_mode(spec)).coordinate:
         return plain
     key = sha256(f"{os.getuid()} {Path.cwd()} {spec}".encode()).hexdigest()[:16]
     path = Path(tempfile.gettempdir()) / f"bloomish-maelstrom-{key}.json"

@@ -77,7 +77,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import (
     with_claims,
 )
 from bloomish.runtime.simulation.world.world import Violation, World
-from bloomish.targets.program_loading import Target
+from bloomish.targets.program_loading import Target, cluster_target
 from bloomish.targets.target_spec import TargetSpec
 
 if TYPE_CHECKING:
@@ -412,16 +412,17 @@ def _failure_location(failure: Exception | None) -> list[tuple[str, int | None]]
 
 
 def cluster_for_test(
-    target: Any, coordinate: bool, mechanism: str, shards: int
+    target: Any, coordinate: bool | None, mechanism: str, shards: int
 ) -> SimulatedCluster:
     """Return the nodes for the target of `bloomish.simulate`, with the coordination it asks for."""
     name = "cluster" if isinstance(target, Cluster) else getattr(target, "__name__", str(target))
     spec = TargetSpec(name, coordinate, mechanism, shards)
     if not isinstance(target, (Cluster, ProgramMeta)):
         return load_with_original(spec)
-    if coordinate:
+    if isinstance(target, Cluster):
+        plain = cluster_target(name, name, target)
+    else:
+        plain = Target(spec, (compiled(target),))
+    if (spec := plain.with_default_mode(spec)).coordinate:
         return coordinate_with_original(target, spec)
-    if isinstance(target, ProgramMeta):
-        return cluster_of_target(Target(spec, (compiled(target),)))
-    programs = {id(role.program): compiled(role.program) for role in target.roles.values()}
-    return cluster_of_target(Target(spec, tuple(programs.values()), target.compile()))
+    return cluster_of_target(replace(plain, spec=spec))

@@ -184,7 +184,7 @@ def make_service_connection(
 
     @asynccontextmanager
     async def launched() -> AsyncIterator[RemoteNode]:
-        declared = roles_to_launch(TargetSpec(str(target)), data)
+        declared = roles_to_launch(TargetSpec(str(target), None), data)
         if not (services := service_roles(declared)):
             raise _no_service_error(declared.name)
         role, *others = services

@@ -210,7 +210,7 @@ CAUSED = """
     [
         ["prove"],
         ["explore", "--crashes", "2"],
-        ["sim", "--seeds", "20", "--rows", "8", "--faults", "restart=4"],
+        ["sim", "--no-coordinate", "--seeds", "20", "--rows", "8", "--faults", "restart=4"],
     ],
     ids=lambda command: command[0],
 )

@@ -377,7 +377,7 @@ def test_sim_names_an_assumption_that_its_inputs_violate(tmp_path, capsys) -> No
         twice(n) <= put(a, n) & put(b, n) & (a != b) & put(_, 123456)
     """
     node = "put = input(n=int)\nkept = table(n=int)\nkept(n) <= put(n)"
-    assert status(["sim", subject(tmp_path, node, claims), "--seeds", "2"]) == 3
+    assert status(["sim", "--no-coordinate", subject(tmp_path, node, claims), "--seeds", "2"]) == 3
     assert "violated the assumption `odd`" in capsys.readouterr().out
 
 

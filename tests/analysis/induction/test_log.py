@@ -190,7 +190,9 @@ def test_a_failing_step_shows_the_lemma_the_rules_and_a_small_state() -> None:
 
 @pytest.mark.slow
 def test_a_simulated_run_keeps_the_lemmas() -> None:
-    done = run("bloomish", "sim", PROOF, "--seeds", "1", "--for", "150", "--rows", "3")
+    done = run(
+        "bloomish", "sim", "--no-coordinate", PROOF, "--seeds", "1", "--for", "150", "--rows", "3"
+    )
     assert done.returncode in (0, 3) and "claim violated" not in done.stdout, done.stdout
     assert [name for name in CLAIMS if f"NOT TESTED: {name}" in done.stdout] == []
 

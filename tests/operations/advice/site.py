@@ -138,7 +138,7 @@ class Site(ExitStack):
         lines = [
             'name = "words"',
             f'program = "{program or self.program}"',
-            settings,
+            settings if "coordinate" in settings else f"coordinate = false\n{settings}",
             "[nodes]",
             *nodes,
             tables and f"[{tables}",

@@ -29,7 +29,7 @@ def test_it_has_a_method_for_each_input_and_knows_the_answers(
 
     @async_test
     async def play() -> None:
-        async with launch(DESK) as cluster, cluster.connect("desk-0") as node:
+        async with launch(DESK, coordinate=False) as cluster, cluster.connect("desk-0") as node:
             desk = module.Desk(node)
             assert await desk.draw() == module.Drawn(number=1)
             assert await desk.borrow(title="Dune") == module.Borrowed("Dune")

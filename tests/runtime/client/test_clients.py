@@ -29,7 +29,7 @@ def hasty(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> 
 
 def desk(folder: Path) -> join:
     file = folder / "cluster.toml"
-    file.write_text(f'program = "{HERE}/desk.py"\n[nodes]\ndesk-0 = "127.0.0.1:{free_port()}"')
+    file.write_text(f'program = "{HERE}/desk.py"\ncoordinate = false\n[nodes]\ndesk-0 = "127.0.0.1:{free_port()}"')
     return join(file, name="desk-0", data=folder)
 
 

@@ -22,7 +22,7 @@ def cut(node: RemoteNode) -> None:
 
 @async_test
 async def test_a_question_gets_the_answer_with_its_request() -> None:
-    async with launch(DESK) as cluster, cluster.connect("desk-0") as node:
+    async with launch(DESK, coordinate=False) as cluster, cluster.connect("desk-0") as node:
         answer = await node.ask("draw")
         assert (answer, answer.number, answer.collection) == ((1,), 1, "drawn")
         assert (await node.ask("borrow", title="Dune")).title == "Dune"
@@ -36,7 +36,7 @@ async def test_a_question_gets_the_answer_with_its_request() -> None:
 
 @async_test
 async def test_each_question_counts_once_while_connections_break() -> None:
-    async with launch(DESK) as cluster, cluster.connect("desk-0") as node:
+    async with launch(DESK, coordinate=False) as cluster, cluster.connect("desk-0") as node:
         numbers: list[int] = []
 
         async def draw() -> None:
@@ -55,7 +55,7 @@ async def test_each_question_counts_once_while_connections_break() -> None:
 
 @async_test
 async def test_inserts_count_once_and_a_view_is_complete_after_a_break() -> None:
-    async with launch(DESK) as cluster, cluster.connect("desk-0") as node:
+    async with launch(DESK, coordinate=False) as cluster, cluster.connect("desk-0") as node:
         borrowed = await node.changes("borrowed")
         await node.ask("borrow", "Dune")
         (change,) = await borrowed.take(1)
@@ -72,7 +72,7 @@ async def test_inserts_count_once_and_a_view_is_complete_after_a_break() -> None
 async def test_after_a_restart_the_outcome_is_unknown_unless_a_question_can_be_repeated(
     tmp_path: Path,
 ) -> None:
-    async with launch(DESK, data=tmp_path, restart="on-failure") as cluster:
+    async with launch(DESK, coordinate=False, data=tmp_path, restart="on-failure") as cluster:
         async with cluster.connect("desk-0") as first, cluster.connect("desk-0") as second:
             await first.ask("borrow", "Dune")
             once = asyncio.ensure_future(second.ask("borrow", "Dune"))
@@ -91,7 +91,7 @@ async def test_after_a_restart_the_outcome_is_unknown_unless_a_question_can_be_r
 @pytest.mark.slow
 @async_test
 async def test_an_answer_that_a_view_still_has_is_found_after_a_restart(tmp_path: Path) -> None:
-    async with launch(DESK, data=tmp_path, restart="on-failure") as cluster:
+    async with launch(DESK, coordinate=False, data=tmp_path, restart="on-failure") as cluster:
         async with cluster.connect("desk-0") as node, cluster.connect("desk-0") as watcher:
             borrowed = await watcher.watch("borrowed")
             connection = node._session._connection
@@ -107,7 +107,7 @@ async def test_an_answer_that_a_view_still_has_is_found_after_a_restart(tmp_path
 @pytest.mark.slow
 @async_test
 async def test_a_watch_goes_on_after_a_restart(tmp_path: Path) -> None:
-    async with launch(DESK, data=tmp_path, restart="on-failure") as cluster:
+    async with launch(DESK, coordinate=False, data=tmp_path, restart="on-failure") as cluster:
         async with cluster.connect("desk-0") as node:
             drawn = await node.watch("drawn")
             first = await node.ask("draw")
@@ -122,7 +122,7 @@ async def test_a_watch_goes_on_after_a_restart(tmp_path: Path) -> None:
 @pytest.mark.slow
 @async_test
 async def test_who_gives_up_leaves_nothing_behind() -> None:
-    async with launch(DESK) as cluster, cluster.connect("desk-0") as node:
+    async with launch(DESK, coordinate=False) as cluster, cluster.connect("desk-0") as node:
         await node.ask("borrow", "Dune")
         with pytest.raises(OutcomeUnknown, match="borrow: no answer within 0.05 s.*\n  help: "):
             await node.ask("borrow", "Dune", timeout=0.05)

@@ -101,7 +101,14 @@ def test_the_commands_take_the_options_and_gzip(tmp_path, capsys):
     file, options = tmp_path / "clicks.csv.gz", ["--time-zone", "+01:00", "--time-unit", "ms"]
     file.write_bytes(gzip.compress(b"id,at\n1,31.01.2030 11:00:10\n2,1896084010000\n"))
     (tmp_path / "clock.py").write_text(PROGRAM)
-    words = ["run", f"{tmp_path}/clock.py", "--feed", f"click={file}", "--until-quiet"]
+    words = [
+        "run",
+        "--no-coordinate",
+        f"{tmp_path}/clock.py",
+        "--feed",
+        f"click={file}",
+        "--until-quiet",
+    ]
     assert run([*words, *options, "--format", "json"]) == 0
     assert capsys.readouterr().out.count(MOMENT.isoformat()) == 2
     (tmp_path / "visits.py").write_text(SERVICE)

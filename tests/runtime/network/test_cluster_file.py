@@ -79,7 +79,7 @@ def test_what_a_file_leaves_out(tmp_path: Path) -> None:
     path.write_text("program = 'shop'\n[nodes]\n'a b' = ':1'\nc = 'x:65535'")
     file = ClusterFile.read(path)
     nodes = {"a b": ("127.0.0.1", 1), "c": ("x", 65535)}
-    assert file == ClusterFile(TargetSpec("shop"), nodes, "shop")
+    assert file == ClusterFile(TargetSpec("shop", None), nodes, "shop")
     assert file.directory.cluster == "shop"
     assert file.text() == (
         'name = "shop"\nprogram = "shop"\n\n[nodes]\n"a b" = "127.0.0.1:1"\nc = "x:65535"\n'
@@ -106,7 +106,7 @@ def test_without_a_program_it_keeps_the_state_of_a_service(tmp_path: Path) -> No
         ("program = 'x'\n[nodes]\na = 3", "the address of a must be text"),
         ("program = 'x'\n[nodes]\na = 'x:1'\n[tls]\ndir = 'y'", "unknown key `tls.dir`"),
         ("program = 'x'\n[nodes]\na = 'x:1'\n[limits]\nstall = 'y'", "`limits.stall` must be a"),
-        ("program = 'x'\nwith = '2pc'\n[nodes]\na = 'x:1'", "no coordination is asked for"),
+        ("coordinate = false\nwith = '2pc'\n[nodes]\na = 'x:1'", "coordination is switched off"),
     ],
 )
 def test_what_is_wrong_is_said(tmp_path: Path, text: str, why: str) -> None:

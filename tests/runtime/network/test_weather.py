@@ -27,7 +27,7 @@ async def another_peers_rows_arrive(cluster: RunningCluster, first: int = 1) -> 
 @pytest.mark.slow
 @async_test
 async def test_a_peer_that_is_killed_and_restarted() -> None:
-    async with launch(WEATHER) as cluster:
+    async with launch(WEATHER, coordinate=False) as cluster:
         await another_peers_rows_arrive(cluster)
         cluster.kill("receiver-0")
         await cluster.wait_for("dead", "receiver-0")
@@ -59,7 +59,7 @@ async def test_a_peer_that_is_killed_and_restarted() -> None:
 @async_test
 async def test_a_peer_that_dies_while_much_is_under_way(capfd: pytest.CaptureFixture[str]) -> None:
     """Its last rows are accepted.  The node logs nothing about answers that cannot be sent."""
-    async with launch(WEATHER) as cluster:
+    async with launch(WEATHER, coordinate=False) as cluster:
         for incarnation in range(99, 102):
             peer = await Peer.as_node(cluster, "sender-1", "receiver-0", incarnation)
             cluster.kill("receiver-0", signal.SIGSTOP)
@@ -80,7 +80,9 @@ async def test_a_peer_that_dies_while_much_is_under_way(capfd: pytest.CaptureFix
 @async_test
 async def test_a_half_open_connection(capfd: pytest.CaptureFixture[str]) -> None:
     """A suspended process holds its connections and answers nothing."""
-    async with launch(WEATHER, limits={"keepalive": 0.2, "handshake": 3.0}) as cluster:
+    async with launch(
+        WEATHER, coordinate=False, limits={"keepalive": 0.2, "handshake": 3.0}
+    ) as cluster:
         await another_peers_rows_arrive(cluster)
         cluster.kill("receiver-0", signal.SIGSTOP)
         try:
@@ -101,7 +103,7 @@ async def test_a_half_open_connection(capfd: pytest.CaptureFixture[str]) -> None
 @pytest.mark.slow
 @async_test
 async def test_a_full_disk_for_the_trace(capfd: pytest.CaptureFixture[str]) -> None:
-    async with launch(WEATHER, trace="/dev/full") as cluster:
+    async with launch(WEATHER, coordinate=False, trace="/dev/full") as cluster:
         await another_peers_rows_arrive(cluster)
         assert await counter(cluster, "receiver-0", "trace_records_lost") > 0
     log = capfd.readouterr().err
@@ -111,7 +113,7 @@ async def test_a_full_disk_for_the_trace(capfd: pytest.CaptureFixture[str]) -> N
 @pytest.mark.slow
 @async_test
 async def test_one_who_watches_and_does_not_take_is_told_by_his_own_side() -> None:
-    async with launch(WEATHER) as cluster:
+    async with launch(WEATHER, coordinate=False) as cluster:
         async with cluster.connect("receiver-0") as receiver, cluster.connect("sender-0") as sender:
             lazy = receiver.watch("heard", limit=10)
             other = await receiver.watch("heard")

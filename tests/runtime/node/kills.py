@@ -108,7 +108,9 @@ async def kill_a_store(
     told: list[Any] = []
     lost: list[str] = []
     async with contextlib.AsyncExitStack() as stack:
-        cluster = await stack.enter_async_context(launch(KVS, data=folder, launcher=launcher))
+        cluster = await stack.enter_async_context(
+            launch(KVS, coordinate=False, data=folder, launcher=launcher)
+        )
         loads = []
         for lane, client in itertools.product(range(LANES), ("client-0", "client-1")):
             node = await stack.enter_async_context(cluster.connect(client))
@@ -146,7 +148,7 @@ async def kill_the_node_of_a_client(
     """Kill a client's node.  Return the number of answered inserts, and the lost ones."""
     told: list[Any] = []
     lost: list[str] = []
-    async with launch(program, data=folder, launcher=launcher) as cluster:
+    async with launch(program, coordinate=False, data=folder, launcher=launcher) as cluster:
         (name,) = cluster.members
 
         async def check() -> None:

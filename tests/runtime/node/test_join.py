@@ -390,7 +390,7 @@ async def test_a_node_with_a_process_of_its_own_runs_with_its_options_until_the_
     end: str, tmp_path: Path
 ) -> None:
     path = cluster_file(tmp_path, f"{HERE}/failing.py:Hopeless", "hopeless-0")
-    path.write_text(path.read_text().replace("coordinate = true", ""))
+    path.write_text(path.read_text().replace("coordinate = true", "coordinate = false"))
     file, trace = ClusterFile.read(path), tmp_path / "trace.jsonl"
     listener = open_listener(*file.nodes["hopeless-0"])
     options = NodeOptions(evaluator="reference", trace=str(trace))

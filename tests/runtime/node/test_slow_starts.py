@@ -125,6 +125,6 @@ async def test_launch_waits_for_a_node_that_works_and_says_so(
         if "read 7 rows" in text:
             reported.touch()
 
-    async with launch(program, report=report, check=False) as running:
+    async with launch(program, coordinate=False, report=report, check=False) as running:
         assert running.running == ["slow-0"]
     assert "slow-0 is still starting: read 7 rows" in told

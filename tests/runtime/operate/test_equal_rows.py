@@ -44,7 +44,7 @@ def feed_option(folder, text, rows):
 @pytest.mark.parametrize("options", ["", "--coordinate"])
 def test_a_run_does_not_start_with_equal_rows_under_a_sum(tmp_path, capsys, options):
     words = ["--feed", feed_option(tmp_path, SALES, TWICE), "--until-quiet", *options.split()]
-    assert run(["run", str(tmp_path / "sales.py"), *words]) == 2
+    assert run(["run", "--no-coordinate", str(tmp_path / "sales.py"), *words]) == 2
     said = capsys.readouterr().err
     assert 'sale("tea", 300) is twice' in said and "sales.py:19 would count it once" in said
 

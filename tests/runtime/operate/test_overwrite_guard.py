@@ -22,7 +22,7 @@ class Echo(Program):
     heard = output(word=str)
     heard <= said
 """
-CLUSTER = 'program = "echo_slips.py"\n\n[nodes]\necho-0 = "127.0.0.1:7460"\n'
+CLUSTER = 'program = "echo_slips.py"\ncoordinate = false\n[nodes]\necho-0 = "127.0.0.1:7460"\n'
 
 
 @pytest.fixture(autouse=True)
@@ -32,7 +32,7 @@ def project(tmp_path, monkeypatch):
     Path("cluster.toml").write_text(CLUSTER)
 
 
-@pytest.mark.slow(quick=["sim echo_slips.py --seed 1 --trace {}"])
+@pytest.mark.slow(quick=["sim echo_slips.py --seed 1 --trace {} --no-coordinate"])
 @pytest.mark.parametrize(
     "command",
     [
@@ -59,10 +59,10 @@ def test_a_run_takes_over_the_file_of_a_killed_run_and_leaves_a_changed_one():
     file = Path("run.toml")
 
     async def main():
-        async with launch("echo_slips.py", cluster_file=file, check=False):
+        async with launch("echo_slips.py", coordinate=False, cluster_file=file, check=False):
             left = file.read_text()
         file.write_text(left)
-        async with launch("echo_slips.py", cluster_file=file, check=False):
+        async with launch("echo_slips.py", coordinate=False, cluster_file=file, check=False):
             assert file.read_text() != left
             file.write_text(CLUSTER)
 
@@ -117,7 +117,7 @@ def test_a_run_writes_and_removes_its_cluster_file_behind_a_link():
     (link := Path("link.toml")).symlink_to("run.toml")
 
     async def main():
-        async with launch("echo_slips.py", cluster_file=link, check=False):
+        async with launch("echo_slips.py", coordinate=False, cluster_file=link, check=False):
             assert "echo-0" in Path("run.toml").read_text()
 
     asyncio.run(main())

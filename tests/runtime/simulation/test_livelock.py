@@ -60,7 +60,9 @@ def busy(command: str, body: str, folder: Path, capsys: pytest.CaptureFixture[st
 
 
 @pytest.mark.slow(quick=2)
-@pytest.mark.parametrize("command", ["sim --seeds 2 --faults none", "explore --states 200"])
+@pytest.mark.parametrize(
+    "command", ["sim --seeds 2 --faults none --no-coordinate", "explore --states 200"]
+)
 @pytest.mark.parametrize(
     ("body", "rules"),
     [
@@ -80,7 +82,7 @@ def test_the_rules_of_a_circle_are_named(
 def test_without_a_circle_the_timer_is_named(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    found = busy("sim --seeds 1 --faults none", TIMER, tmp_path, capsys)
+    found = busy("sim --seeds 1 --faults none --no-coordinate", TIMER, tmp_path, capsys)
     assert found == {"said(node, n) <~ beat(n) & nodes(node)"}
 
 
@@ -91,7 +93,7 @@ def test_heartbeats_of_embedded_protocols_are_not_blamed_rule_by_rule(
 ) -> None:
     embedding = str(tmp_path / "names_in_order.py")
     run(["coordinate", "bloomish.programs.user_names", "-o", embedding])
-    run(["sim", embedding, "--seeds", "1", "--faults", "none"])
+    run(["sim", "--no-coordinate", embedding, "--seeds", "1", "--faults", "none"])
     lines = [line for line in capsys.readouterr().out.splitlines() if "kept busy by" in line]
     assert lines and all(line.endswith(".py") for line in lines)
 
@@ -111,7 +113,7 @@ REPEATED = """
 def test_repeated_messages_do_not_keep_a_program_busy(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert busy("sim --seeds 10 --faults none", REPEATED, tmp_path, capsys) == set()
+    assert busy("sim --seeds 10 --faults none --no-coordinate", REPEATED, tmp_path, capsys) == set()
 
 
 PLAYING = """
@@ -152,7 +154,17 @@ def test_sim_ends_with_3_if_its_limit_stops_messages_that_no_timer_caused(
     path = tmp_path / "busy.py"
     path.write_text(HEAD + PLAYING + rules)
     assert (
-        run(["sim", str(path), "--seeds=2", "--faults=none", "--rows=1", f"--for={ticks}"])
+        run(
+            [
+                "sim",
+                "--no-coordinate",
+                str(path),
+                "--seeds=2",
+                "--faults=none",
+                "--rows=1",
+                f"--for={ticks}",
+            ]
+        )
         == status
     )
     report = capsys.readouterr().out

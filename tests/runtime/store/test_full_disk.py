@@ -73,7 +73,7 @@ async def test_a_node_whose_disk_is_full_says_so_and_goes_on_when_there_is_space
 ) -> None:
     folder = small_disk("size=1m")
     acknowledged = []
-    async with launch(FAILING, data=folder, report=lambda text: None) as cluster:
+    async with launch(FAILING, coordinate=False, data=folder, report=lambda text: None) as cluster:
         async with cluster.connect("failing-0") as node:
             with pytest.raises(
                 NodeUnavailable, match="full; nobody knows .*\n  help: free some space"

@@ -31,14 +31,14 @@ async def test_acknowledged_rows_survive_a_power_failure(
     with monkeypatch.context() as patch:
         for name, value in power.recorded(machine, record).items():
             patch.setenv(name, value)
-        async with launch(failing, data=machine / "new" / "disk") as cluster:
+        async with launch(failing, coordinate=False, data=machine / "new" / "disk") as cluster:
             async with cluster.connect("failing-0") as node:
                 for row in rows:
                     await node.insert("note", [row])
             cluster.kill("failing-0")
             await cluster.wait_for("dead", "failing-0")
     power.rebuild(machine, record, rebuilt)
-    async with launch(failing, data=rebuilt / "new" / "disk") as cluster:
+    async with launch(failing, coordinate=False, data=rebuilt / "new" / "disk") as cluster:
         async with cluster.connect("failing-0") as node:
             assert await node.contents("notes") == rows
 
@@ -65,7 +65,7 @@ async def test_answers_of_the_native_loop_survive_a_power_failure(
         for name, value in power.recorded(machine, record).items():
             patch.setenv(name, value)
         async with (
-            launch(desk, data=machine / "disk") as cluster,
+            launch(desk, coordinate=False, data=machine / "disk") as cluster,
             cluster.connect("desk-0") as one,
             cluster.connect("desk-0") as other,
         ):
@@ -74,7 +74,10 @@ async def test_answers_of_the_native_loop_survive_a_power_failure(
             await asyncio.gather(draw(one), draw(other))
             await cluster.wait_for("dead", "desk-0")
     power.rebuild(machine, record, rebuilt)
-    async with launch(desk, data=rebuilt / "disk") as cluster, cluster.connect("desk-0") as node:
+    async with (
+        launch(desk, coordinate=False, data=rebuilt / "disk") as cluster,
+        cluster.connect("desk-0") as node,
+    ):
         assert (await node.ask("draw")).number > max(drawn)
 
 

@@ -140,7 +140,22 @@ def test_the_changes_add_up_to_what_nodes_hold(fault: NodeKind) -> None:
 
 def test_a_dedalus_program_has_no_tables_and_yet_a_state(tmp_path: Path) -> None:
     program, record = str(PROGRAMS / "dedalus/broadcast_retry.ded"), tmp_path / "run.jsonl"
-    assert run(["sim", program, "--nodes", "a,b,c", "--seed", "1", "--trace", str(record)]) == 0
+    assert (
+        run(
+            [
+                "sim",
+                "--no-coordinate",
+                program,
+                "--nodes",
+                "a,b,c",
+                "--seed",
+                "1",
+                "--trace",
+                str(record),
+            ]
+        )
+        == 0
+    )
     with record.open("rb") as lines:
         assert "log" in lay_out_diagram(read(lines)).collections
 
@@ -305,7 +320,7 @@ def test_texts_in_the_diagram_never_overlap(browser: Any, lost_write: Path) -> N
 def test_a_simulated_run_can_be_filtered(browser: Any, tmp_path: Path) -> None:
     record, file = tmp_path / "run.jsonl", tmp_path / "run.html"
     lock = str(PROGRAMS / "first_come_lock.py")
-    assert run(["sim", lock, "--seed", "1", "--trace", str(record)]) == 0
+    assert run(["sim", "--no-coordinate", lock, "--seed", "1", "--trace", str(record)]) == 0
     assert run(["trace", str(record)]) == 0
     opened(browser, file)
     everything = re.fullmatch(

@@ -36,4 +36,4 @@ class Phone(Messages):
     calls(name, number) <= Messages.answer(_, name, number)
 
 
-cluster = Cluster(replica=Replica * 3, phone=Phone)
+cluster = Cluster(replica=Replica * 3, phone=Phone).as_written()

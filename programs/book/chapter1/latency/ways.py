@@ -44,4 +44,4 @@ class Reader(News):
     seen_collected(number) <= News.collected(_, number)
 
 
-cluster = Cluster(source=Source, relay=Relay, reader=Reader)
+cluster = Cluster(source=Source, relay=Relay, reader=Reader).as_written()

@@ -70,4 +70,4 @@ class Client(Messages):
     post(key, value) <= diary.entries(_, _, key, value, _)
 
 
-cluster = Cluster(part=Part * 4, client=Client * 2)
+cluster = Cluster(part=Part * 4, client=Client * 2).as_written()

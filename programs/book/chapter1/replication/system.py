@@ -68,4 +68,4 @@ class Client(Messages):
     post(number, value) <= questions(number, key) & Messages.diary.entries(_, _, key, value, _)
 
 
-cluster = Cluster(replica=Replica * 3, client=Client)
+cluster = Cluster(replica=Replica * 3, client=Client).as_written()

@@ -76,4 +76,4 @@ class Node(Program):
     stale_read(number) <= fresh.stale(number, _, _)
 
 
-cluster = Cluster(node=Node * 5)
+cluster = Cluster(node=Node * 5).as_written()

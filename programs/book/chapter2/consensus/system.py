@@ -57,4 +57,4 @@ class Auditor(Audit):
     post <= proposals
 
 
-cluster = Cluster(node=Member * 3, auditor=Auditor)
+cluster = Cluster(node=Member * 3, auditor=Auditor).as_written()

@@ -45,4 +45,4 @@ class Client(Messages):
     )
 
 
-cluster = Cluster(machine=Machine, client=Client)
+cluster = Cluster(machine=Machine, client=Client).as_written()

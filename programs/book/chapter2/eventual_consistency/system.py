@@ -35,4 +35,4 @@ class Replica(Program):
     overlooked(amount) <= own(amount) & highest(best) & (amount > best)
 
 
-cluster = Cluster(replica=Replica * 3)
+cluster = Cluster(replica=Replica * 3).as_written()

@@ -26,4 +26,4 @@ class Node(Program):
     leads(here) <= votes(1, voters) & (size(voters) >= size(nodes) / 2)
 
 
-cluster = Cluster(node=Node * 4)
+cluster = Cluster(node=Node * 4).as_written()

@@ -26,4 +26,4 @@ class Node(Program):
     # Your turn: a decision is invalid if nobody has proposed it.
 
 
-cluster = Cluster(node=Node * 3)
+cluster = Cluster(node=Node * 3).as_written()

@@ -100,4 +100,4 @@ class Client(Messages):
     same_token(token) <= got(here, token) & got(client, token) & (client != here)
 
 
-cluster = Cluster(lock=Lock, file=File, client=Client * 2)
+cluster = Cluster(lock=Lock, file=File, client=Client * 2).as_written()

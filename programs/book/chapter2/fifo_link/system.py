@@ -60,4 +60,4 @@ class Printer(Messages):
     post(node, n - 1, text) <= printed(node, n, text)
 
 
-cluster = Cluster(sender=Sender * 2, printer=Printer)
+cluster = Cluster(sender=Sender * 2, printer=Printer).as_written()

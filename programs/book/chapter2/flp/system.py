@@ -19,4 +19,4 @@ class Rival(Node):
     )
 
 
-cluster = Cluster(node=Rival * 3)
+cluster = Cluster(node=Rival * 3).as_written()

@@ -76,4 +76,4 @@ class Replica(Zab):
     two_answers(number) <= got(number, value) & answers(number, other) & (value != other)
 
 
-cluster = Cluster(node=Replica * 3)
+cluster = Cluster(node=Replica * 3).as_written()

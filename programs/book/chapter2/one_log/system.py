@@ -88,4 +88,4 @@ class Member(Zab):
     post("lock", name) <= holds(name, _)
 
 
-cluster = Cluster(node=Member * 3)
+cluster = Cluster(node=Member * 3).as_written()

@@ -68,4 +68,4 @@ class Bank(Messages):
     post <= balance
 
 
-cluster = Cluster(payer=Payer * 2, bank=Bank)
+cluster = Cluster(payer=Payer * 2, bank=Bank).as_written()

@@ -52,4 +52,4 @@ class Node(Program):
     post(here) <= flags(here) & flags(owner) & (owner != here)
 
 
-cluster = Cluster(node=Node * 2)
+cluster = Cluster(node=Node * 2).as_written()

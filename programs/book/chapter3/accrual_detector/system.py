@@ -72,4 +72,4 @@ class Watcher(Pulse):
     )
 
 
-cluster = Cluster(heart=Heart, watcher=Watcher)
+cluster = Cluster(heart=Heart, watcher=Watcher).as_written()

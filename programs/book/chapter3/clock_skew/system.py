@@ -47,4 +47,4 @@ class Replica(Program):
     write_lost(key) <= wrote(key, value) & notin(current(key, value)) & notin(copy(_, key, _))
 
 
-cluster = Cluster(replica=Replica * 2)
+cluster = Cluster(replica=Replica * 2).as_written()

@@ -63,4 +63,4 @@ class Client(Messages):
     post(number) <= done(number, _)
 
 
-cluster = Cluster(server=Server * 2, client=Client)
+cluster = Cluster(server=Server * 2, client=Client).as_written()

@@ -17,4 +17,4 @@ class Node(Program):
     same_stamp(one, other, time) <= stamps(one, time) & stamps(other, time) & (one < other)
 
 
-cluster = Cluster(node=Node)
+cluster = Cluster(node=Node).as_written()

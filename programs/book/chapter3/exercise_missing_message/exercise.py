@@ -26,4 +26,4 @@ class Receiver(Letters):
     # Your turn: a message is too early if it is shown, and the one before it is not.
 
 
-cluster = Cluster(sender=Sender, receiver=Receiver)
+cluster = Cluster(sender=Sender, receiver=Receiver).as_written()

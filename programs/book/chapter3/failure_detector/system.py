@@ -44,4 +44,4 @@ class Member(Program):
     trusted(peer) <= members(peer) & notin(suspected(peer))
 
 
-cluster = Cluster(member=Member * 3)
+cluster = Cluster(member=Member * 3).as_written()

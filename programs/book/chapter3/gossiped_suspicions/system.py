@@ -54,4 +54,4 @@ class Member(Program):
     post(peer, False) <= suspected(peer)
 
 
-cluster = Cluster(member=Member * 4)
+cluster = Cluster(member=Member * 4).as_written()

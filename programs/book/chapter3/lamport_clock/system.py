@@ -48,4 +48,4 @@ class Node(Program):
     effect_before_cause(event, sent, stamp) <= stamped(event, stamp) & last(sent) & (stamp <= sent)
 
 
-cluster = Cluster(node=Node * 3)
+cluster = Cluster(node=Node * 3).as_written()

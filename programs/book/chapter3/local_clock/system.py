@@ -37,4 +37,4 @@ class Server(Program):
     wrong_length(user) <= logins(user, began) & age(beats) & (beats > began + 11) & online(user)
 
 
-cluster = Cluster(server=Server)
+cluster = Cluster(server=Server).as_written()

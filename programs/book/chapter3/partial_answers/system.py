@@ -77,4 +77,4 @@ class Asker(Messages):
     )
 
 
-cluster = Cluster(part=Part * 3, asker=Asker)
+cluster = Cluster(part=Part * 3, asker=Asker).as_written()

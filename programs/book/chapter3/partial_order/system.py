@@ -41,4 +41,4 @@ class Replica(Program):
     outdated(version) <= heads(version) & known(_, version)
 
 
-cluster = Cluster(replica=Replica * 2)
+cluster = Cluster(replica=Replica * 2).as_written()

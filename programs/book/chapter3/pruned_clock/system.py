@@ -96,4 +96,4 @@ class Observer(Messages):
     )
 
 
-cluster = Cluster(node=Node * 4, observer=Observer)
+cluster = Cluster(node=Node * 4, observer=Observer).as_written()

@@ -32,4 +32,4 @@ class Node(Program):
     post <= heard
 
 
-cluster = Cluster(node=Node * 4)
+cluster = Cluster(node=Node * 4).as_written()

@@ -79,4 +79,4 @@ class Node(Program):
     post(here) <= decided(_)
 
 
-cluster = Cluster(node=Node * 3)
+cluster = Cluster(node=Node * 3).as_written()

@@ -64,4 +64,4 @@ class Replica(Messages):
     post(text) <= log(_, text)
 
 
-cluster = Cluster(client=Client * 2, sequencer=Sequencer, replica=Replica * 2)
+cluster = Cluster(client=Client * 2, sequencer=Sequencer, replica=Replica * 2).as_written()

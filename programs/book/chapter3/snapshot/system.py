@@ -89,4 +89,4 @@ class Auditor(Audit):
     miscounted(amount) <= all_money(amount) & (amount != 100 * size(Audit.banks))
 
 
-cluster = Cluster(bank=Bank * 3, auditor=Auditor)
+cluster = Cluster(bank=Bank * 3, auditor=Auditor).as_written()

@@ -75,4 +75,4 @@ class Observer(Messages):
     )
 
 
-cluster = Cluster(node=Node * 3, observer=Observer)
+cluster = Cluster(node=Node * 3, observer=Observer).as_written()

@@ -13,4 +13,4 @@ class Copy(Replica):
     converged(Replica.store)
 
 
-cluster = Cluster(replica=Copy * 3, client=Client)
+cluster = Cluster(replica=Copy * 3, client=Client).as_written()

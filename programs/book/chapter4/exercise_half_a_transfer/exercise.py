@@ -35,4 +35,4 @@ class Teller(Messages):
     # Your turn: a transfer is half done if one bank has done it, and another one has refused.
 
 
-cluster = Cluster(bank=Bank * 2, teller=Teller)
+cluster = Cluster(bank=Bank * 2, teller=Teller).as_written()

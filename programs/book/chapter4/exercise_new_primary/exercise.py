@@ -35,4 +35,4 @@ class Monitor(Messages):
     primary(min_(node)) <= lengths(node, _) & answers(n) & (n == size(backups))
 
 
-cluster = Cluster(backup=Backup * 3, monitor=Monitor)
+cluster = Cluster(backup=Backup * 3, monitor=Monitor).as_written()

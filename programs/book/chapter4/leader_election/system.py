@@ -62,4 +62,4 @@ class Node(Program):
     elected(leader) <= reigns(_, leader)
 
 
-cluster = Cluster(node=Node * 3)
+cluster = Cluster(node=Node * 3).as_written()

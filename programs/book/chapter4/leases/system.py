@@ -80,4 +80,4 @@ class Cache(Messages):
     stale_read(number) <= Messages.fresh.stale(number, _, _)
 
 
-cluster = Cluster(server=Server, cache=Cache)
+cluster = Cluster(server=Server, cache=Cache).as_written()

@@ -75,4 +75,4 @@ class Client(Messages):
     two_owners(n, client, other) <= grants(n, client) & grants(n, other) & (client < other)
 
 
-cluster = Cluster(node=Replica * 3, client=Client * 2)
+cluster = Cluster(node=Replica * 3, client=Client * 2).as_written()

@@ -78,4 +78,4 @@ class Client(Messages):
     saved(text) <= Messages.written(_, text)
 
 
-cluster = Cluster(primary=Primary, backup=Backup, client=Client)
+cluster = Cluster(primary=Primary, backup=Backup, client=Client).as_written()

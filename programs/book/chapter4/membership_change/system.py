@@ -28,4 +28,4 @@ class Caller(Client):
     post(session, number) <= Client.answer(session, number, _, _)
 
 
-cluster = Cluster(replica=Replica * 5, client=Caller)
+cluster = Cluster(replica=Replica * 5, client=Caller).as_written()

@@ -26,4 +26,4 @@ class Member(Node):
     post(instance) <= Node.chosen(instance, _)
 
 
-cluster = Cluster(node=Member * 3)
+cluster = Cluster(node=Member * 3).as_written()

@@ -167,4 +167,4 @@ class Auditor(Audit):
     )
 
 
-cluster = Cluster(node=Node * 3, auditor=Auditor)
+cluster = Cluster(node=Node * 3, auditor=Auditor).as_written()

@@ -72,4 +72,4 @@ class Client(Store):
     )
 
 
-cluster = Cluster(primary=Primary, backup=Backup * 2, client=Client)
+cluster = Cluster(primary=Primary, backup=Backup * 2, client=Client).as_written()

@@ -105,4 +105,4 @@ class Participant(Messages):
     post(tx) <= done(tx, _)
 
 
-cluster = Cluster(coordinator=Coordinator, participant=Participant * 2)
+cluster = Cluster(coordinator=Coordinator, participant=Participant * 2).as_written()

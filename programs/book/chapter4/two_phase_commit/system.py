@@ -19,4 +19,4 @@ class Bank(Participant):
     committed(tx) <= Participant.outcome(tx, True)
 
 
-cluster = Cluster(coordinator=Coordinator, participant=Bank * 2)
+cluster = Cluster(coordinator=Coordinator, participant=Bank * 2).as_written()

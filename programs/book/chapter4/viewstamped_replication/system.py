@@ -103,4 +103,4 @@ class Node(Program):
     post(command) <= executed(_, command)
 
 
-cluster = Cluster(node=Node * 3)
+cluster = Cluster(node=Node * 3).as_written()

@@ -139,4 +139,4 @@ class Node(Zab):
     post(change) <= Zab.delivered(_, change)
 
 
-cluster = Cluster(node=Node * 3)
+cluster = Cluster(node=Node * 3).as_written()

@@ -61,4 +61,4 @@ class Station(Program):
     left_out(start) <= total(start, n) & counts(ends) & (ends.at(start) != n)
 
 
-cluster = Cluster(station=Station * 3)
+cluster = Cluster(station=Station * 3).as_written()

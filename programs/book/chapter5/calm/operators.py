@@ -74,4 +74,4 @@ class Shop(Messages):
     maximum(max_(price)) <= orders(_, _, price)
 
 
-cluster = Cluster(shop=Shop, customer=Customer)
+cluster = Cluster(shop=Shop, customer=Customer).as_written()

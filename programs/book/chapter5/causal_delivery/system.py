@@ -51,4 +51,4 @@ class Person(Program):
     post <= chat
 
 
-cluster = Cluster(person=Person * 3)
+cluster = Cluster(person=Person * 3).as_written()

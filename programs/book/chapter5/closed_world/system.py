@@ -72,4 +72,4 @@ class Agent(Messages):
     wrong_answer(start, end) <= yes(start, end) & no(start, end)
 
 
-cluster = Cluster(airline=Airline * 3, agent=Agent)
+cluster = Cluster(airline=Airline * 3, agent=Agent).as_written()

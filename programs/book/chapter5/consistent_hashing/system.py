@@ -55,4 +55,4 @@ class Node(Program):
     on_ring <= ring.member
 
 
-cluster = Cluster(node=Node * 4)
+cluster = Cluster(node=Node * 4).as_written()

@@ -51,4 +51,4 @@ class Desk(Messages):
     call <= sent
 
 
-cluster = Cluster(sensor=Sensor * 2, converter=Converter, sieve=Sieve, desk=Desk * 3)
+cluster = Cluster(sensor=Sensor * 2, converter=Converter, sieve=Sieve, desk=Desk * 3).as_written()

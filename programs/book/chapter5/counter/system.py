@@ -48,4 +48,4 @@ class Node(Program):
     post <= total
 
 
-cluster = Cluster(node=Node * 3)
+cluster = Cluster(node=Node * 3).as_written()

@@ -38,4 +38,4 @@ class Branch(Program):
     post <= balance
 
 
-cluster = Cluster(branch=Branch * 2)
+cluster = Cluster(branch=Branch * 2).as_written()

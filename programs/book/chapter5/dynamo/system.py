@@ -94,4 +94,4 @@ class Node(Program):
     one_copy(request) <= done(request) & notin(twice(request))
 
 
-cluster = Cluster(node=Node * 5)
+cluster = Cluster(node=Node * 5).as_written()

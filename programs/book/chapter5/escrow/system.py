@@ -52,4 +52,4 @@ class Branch(Program):
     post(number, 0 - amount) <= changes(here, number, amount)
 
 
-cluster = Cluster(branch=Branch * 2)
+cluster = Cluster(branch=Branch * 2).as_written()

@@ -22,4 +22,4 @@ class Thermometer(Program):
     average(avg(degrees)) <= known(_, degrees)
 
 
-cluster = Cluster(thermometer=Thermometer * 3)
+cluster = Cluster(thermometer=Thermometer * 3).as_written()

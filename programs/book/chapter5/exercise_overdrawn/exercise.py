@@ -26,4 +26,4 @@ class Branch(Program):
     # Your turn: an account is overdrawn if its balance is below zero.
 
 
-cluster = Cluster(branch=Branch * 2)
+cluster = Cluster(branch=Branch * 2).as_written()

@@ -34,4 +34,4 @@ class Node(Program):
     post <= rumours
 
 
-cluster = Cluster(node=Node * 8)
+cluster = Cluster(node=Node * 8).as_written()

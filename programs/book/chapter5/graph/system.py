@@ -58,4 +58,4 @@ class Phone(Program):
     )
 
 
-cluster = Cluster(phone=Phone * 3)
+cluster = Cluster(phone=Phone * 3).as_written()

@@ -51,4 +51,4 @@ class Room(Talk):
     converged(known, last, log)                     # the claim; it does not hold for `text`
 
 
-cluster = Cluster(speaker=Speaker * 2, room=Room * 3)
+cluster = Cluster(speaker=Speaker * 2, room=Room * 3).as_written()

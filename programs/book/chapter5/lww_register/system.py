@@ -46,4 +46,4 @@ class Replica(Program):
     earlier_wins(user) <= wrote(user, text) & notin(status(user, text)) & notin(replaced(user))
 
 
-cluster = Cluster(replica=Replica * 3)
+cluster = Cluster(replica=Replica * 3).as_written()

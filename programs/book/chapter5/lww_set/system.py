@@ -53,4 +53,4 @@ class Phone(Program):
     missing(item) <= wanted(item) & notin(items(item))
 
 
-cluster = Cluster(phone=Phone * 3)
+cluster = Cluster(phone=Phone * 3).as_written()

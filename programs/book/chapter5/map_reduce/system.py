@@ -85,4 +85,4 @@ class Reducer(Messages):
     Messages.report(node, word, times) <~ total(word, times) & masters(node)
 
 
-cluster = Cluster(master=Master, worker=Worker * 2, reducer=Reducer)
+cluster = Cluster(master=Master, worker=Worker * 2, reducer=Reducer).as_written()

@@ -68,4 +68,4 @@ class Replica(Program):
     post(key, version) <= pre(key, version) & store(key, mine) & (mine >= version)
 
 
-cluster = Cluster(replica=Replica * 2)
+cluster = Cluster(replica=Replica * 2).as_written()

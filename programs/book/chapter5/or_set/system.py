@@ -38,4 +38,4 @@ class Phone(Program):
     still_there(item) <= remove(item) & items(item)     # a removal takes all that the phone knows
 
 
-cluster = Cluster(phone=Phone * 3)
+cluster = Cluster(phone=Phone * 3).as_written()

@@ -78,4 +78,4 @@ class Watched(Client):
     post <= Client.done
 
 
-cluster = Cluster(replica=Replica * 3, client=Watched * 2)
+cluster = Cluster(replica=Replica * 3, client=Watched * 2).as_written()

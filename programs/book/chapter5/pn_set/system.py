@@ -48,4 +48,4 @@ class Phone(Program):
     post(item, False) <= wanted(item, _) & notin(items(item))
 
 
-cluster = Cluster(phone=Phone * 3)
+cluster = Cluster(phone=Phone * 3).as_written()

@@ -53,4 +53,4 @@ class Client(Messages):
     post(replica, page) <= Messages.answer(_, replica, _, page)
 
 
-cluster = Cluster(replica=Replica * 3, client=Client)
+cluster = Cluster(replica=Replica * 3, client=Client).as_written()

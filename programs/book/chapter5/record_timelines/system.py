@@ -55,4 +55,4 @@ class Replica(Program):
     )
 
 
-cluster = Cluster(replica=Replica * 3)
+cluster = Cluster(replica=Replica * 3).as_written()

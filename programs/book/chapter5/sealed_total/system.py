@@ -85,4 +85,4 @@ class Office(Messages):
     post <= result
 
 
-cluster = Cluster(station=Station * 2, office=Office)
+cluster = Cluster(station=Station * 2, office=Office).as_written()

@@ -68,4 +68,4 @@ class Client(Messages):
     went_back(number) <= got(number, page) & newest(version) & (page.version() < version)
 
 
-cluster = Cluster(replica=Replica * 2, client=Client)
+cluster = Cluster(replica=Replica * 2, client=Client).as_written()

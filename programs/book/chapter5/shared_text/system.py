@@ -82,4 +82,4 @@ class Person(Program):
     )
 
 
-cluster = Cluster(person=Person * 3)
+cluster = Cluster(person=Person * 3).as_written()

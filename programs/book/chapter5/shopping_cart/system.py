@@ -45,4 +45,4 @@ class Replica(LatticeCart):
     )
 
 
-cluster = Cluster(replica=Replica * 3, shopper=Shopper * 2)
+cluster = Cluster(replica=Replica * 3, shopper=Shopper * 2).as_written()

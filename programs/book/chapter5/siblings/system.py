@@ -51,4 +51,4 @@ class Node(Program):
     )
 
 
-cluster = Cluster(node=Node * 2)
+cluster = Cluster(node=Node * 2).as_written()

@@ -91,4 +91,4 @@ class Client(Messages):
     post("get", number) <= got(number, _)
 
 
-cluster = Cluster(replica=Replica * 4, client=Client * 2)
+cluster = Cluster(replica=Replica * 4, client=Client * 2).as_written()

@@ -67,4 +67,4 @@ class Replica(Messages):
     post(room) <= certainly(room, _)
 
 
-cluster = Cluster(primary=Primary, replica=Replica * 2)
+cluster = Cluster(primary=Primary, replica=Replica * 2).as_written()

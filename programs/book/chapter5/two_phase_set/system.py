@@ -47,4 +47,4 @@ class Phone(Program):
     post <= removed
 
 
-cluster = Cluster(phone=Phone * 3)
+cluster = Cluster(phone=Phone * 3).as_written()

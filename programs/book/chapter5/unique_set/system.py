@@ -49,4 +49,4 @@ class Screen(Program):
     post(note, tag, False) <= pre(note, tag, False) & notin(held(note, tag))
 
 
-cluster = Cluster(screen=Screen * 3)
+cluster = Cluster(screen=Screen * 3).as_written()

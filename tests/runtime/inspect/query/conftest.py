@@ -19,7 +19,8 @@ def running(tmp_path_factory):
     @contextmanager
     def started(program):
         folder, target = tmp_path_factory.mktemp("query"), Path(__file__).with_name(program)
-        launching = launch(target, data=folder, cluster_file=folder / "cluster.toml", check=False)
+        file = folder / "cluster.toml"
+        launching = launch(target, coordinate=False, data=folder, cluster_file=file, check=False)
         with asyncio.Runner() as runner:
             cluster = runner.run(launching.__aenter__())
             try:

@@ -59,16 +59,18 @@ def notes(ask: Asker, folder: Path, schedule: str) -> str:
     (folder / "notes.csv").write_text("key\na\n</script><b>'\nz\n")
     feed = f"client-0:note={folder / 'notes.csv'}"
     options = ("--seed", "1", "--feed", feed, "--schedule", schedule)
-    return ask("sim", str(folder / "notes.py"), *options, status=1)
+    return ask("sim", "--no-coordinate", str(folder / "notes.py"), *options, status=1)
 
 
 @pytest.mark.slow
 def test_sim_explains_a_violation_back_to_the_inputs(ask: Asker) -> None:
-    printed = ask("sim", LOCK, status=1).partition("\nwhy:\n")[2]
+    printed = ask("sim", "--no-coordinate", LOCK, status=1).partition("\nwhy:\n")[2]
     assert printed.startswith("  shared(") and printed.count("[inserted by a client") == 2
     assert "first_come_lock.py:49: Lock.granted(client, name, turn) <~" in printed
     assert ask("why", "shared").splitlines() == [line[2:] for line in printed.splitlines()[:-2]]
-    assert json.loads(ask("sim", LOCK, "--format", "json", status=1))["derivation"]
+    assert json.loads(ask("sim", "--no-coordinate", LOCK, "--format", "json", status=1))[
+        "derivation"
+    ]
 
 
 def test_a_row_is_followed_through_a_restart(ask: Asker, tmp_path: Path) -> None:
@@ -107,13 +109,13 @@ def test_an_inserted_log_is_one_step(ask: Asker) -> None:
 
 @pytest.mark.slow
 def test_a_simulated_run_is_that_of_sim(ask: Asker, capsys: pytest.CaptureFixture[str]) -> None:
-    ask("sim", LOCK, "--seed", "1")
+    ask("sim", "--no-coordinate", LOCK, "--seed", "1")
     assert run(["why", "users", "--sim", LOCK, "--seed", "1"]) == 0
     assert capsys.readouterr().out == ask("why", "users") != ""
     assert "name one place" in ask("why", "users", "--sim", LOCK, status=2)
 
 
-@simulate(LOCK, seeds=1, faults="none")
+@simulate(LOCK, coordinate=False, seeds=1, faults="none")
 def test_a_test_can_ask(run: SimulatedRun) -> None:
     run.insert("client-0", "want", ("door",))
     run.quiet()
@@ -122,7 +124,7 @@ def test_a_test_can_ask(run: SimulatedRun) -> None:
 
 @pytest.mark.slow
 def test_a_click_shows_a_derivation(browser: Any, ask: Asker, tmp_path: Path) -> None:
-    ask("sim", LOCK, status=1)
+    ask("sim", "--no-coordinate", LOCK, status=1)
     assert run(["trace", ask.trace, "--program", LOCK]) == 0
     opened(browser, tmp_path / "run.html")
     browser.find_element("css selector", "#finding span").click()
@@ -152,7 +154,7 @@ def test_a_page_without_derivations_shows_the_command(
 def test_drawing_a_trace_runs_no_code_that_it_names(name, ask, tmp_path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     Path(name).write_text("open('ran', 'w')")
-    ask("sim", LOCK, status=1)
+    ask("sim", "--no-coordinate", LOCK, status=1)
     first, _, rest = Path(ask.trace).read_text().partition("\n")
     assert LOCK in first
     Path(ask.trace).write_text(f"{first.replace(LOCK, name)}\n{rest}")

@@ -73,7 +73,7 @@ def test_a_role_with_a_log_is_refused_and_check_warns_of_tables_in_memory(tmp_pa
         "from bloomish.programs.protocols.keeper import Keeper\n"
         "cluster = Cluster(replica=replicated(Keeper) * 3)\n"
     )
-    assert run(["sim", str(logged), "--seeds", "1"]) == 2
+    assert run(["sim", "--no-coordinate", str(logged), "--seeds", "1"]) == 2
     assert "replicas already" in capsys.readouterr().err
     cell(tmp_path, "forgetful")
     text = (file := tmp_path / "forgetful.py").read_text()

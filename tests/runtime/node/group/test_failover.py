@@ -64,7 +64,7 @@ class Members:
         return {self.head(name)[:2] for name in self.run.nodes}
 
 
-@simulate(THREE, seeds=1, faults="none")
+@simulate(THREE, coordinate=False, seeds=1, faults="none")
 def test_a_member_that_was_cut_off_deposes_nobody(run):
     members = Members(run)
     for left, right in (((B,), None), ((A,), (B,))):  # from all others, and from the primary alone
@@ -85,7 +85,7 @@ def test_a_member_that_was_cut_off_deposes_nobody(run):
     assert members.primaries() == {(2, primary)}
 
 
-@simulate(THREE, seeds=3, faults="none")
+@simulate(THREE, coordinate=False, seeds=3, faults="none")
 def test_a_failover_does_not_wait_for_the_reports(run):
     members = Members(run)
     members.cut((A,))
@@ -94,7 +94,7 @@ def test_a_failover_does_not_wait_for_the_reports(run):
     assert members.until(lambda: members.hosted[B] == 2) <= 0.2
 
 
-@simulate(THREE, seeds=1, faults="none")
+@simulate(THREE, coordinate=False, seeds=1, faults="none")
 def test_a_late_claim_is_void_and_is_made_again_when_the_primary_fails(run):
     members = Members(run)
     members.cut((A,))
@@ -114,7 +114,7 @@ def test_a_late_claim_is_void_and_is_made_again_when_the_primary_fails(run):
     members.until(lambda: members.hosted[B] == 2)
 
 
-@simulate(THREE, seeds=1, faults="none")
+@simulate(THREE, coordinate=False, seeds=1, faults="none")
 def test_a_claim_of_the_last_release_that_is_still_on_its_way_is_ignored(run):
     members = Members(run)
     old = ("claim", 2, B, "old", 0)
@@ -127,7 +127,7 @@ def test_a_claim_of_the_last_release_that_is_still_on_its_way_is_ignored(run):
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", range(20))
 def test_no_minority_of_five_deposes_the_primary(seed):
-    @simulate(Cluster(replica=Keeper * 5), seeds=[seed], faults="none")
+    @simulate(Cluster(replica=Keeper * 5), coordinate=False, seeds=[seed], faults="none")
     def story(run):
         members = Members(run)
         chance = random.Random(seed)

@@ -170,7 +170,7 @@ def cell(folder, name, role="replicated(Cell, 3)", more=""):
 def test_a_deposed_primary_says_nothing_and_clients_find_the_new_one(tmp_path):
     async def story():
         assert (await command("certificates", tmp_path / "tls", "client", *MEMBERS))[0] == 0
-        options = {"check": False, "tls": tmp_path / "tls"}
+        options = {"coordinate": False, "check": False, "tls": tmp_path / "tls"}
         async with launch(cell(tmp_path, "fenced"), **options) as cluster:
             old = await cluster.primary_of("cell-0")
             async with (
@@ -208,7 +208,7 @@ MEMBERS = [f"cell-0-{n}" for n in range(3)]
 
 
 def test_a_single_node_becomes_a_group_which_is_upgraded_and_refuses_to_go_back(tmp_path):
-    options = {"data": tmp_path / "data", "check": False}
+    options = {"coordinate": False, "data": tmp_path / "data", "check": False}
 
     async def rows_after(target, *put):
         async with launch(target, **options) as cluster, cluster.connect("cell-0", 120) as node:

@@ -15,7 +15,7 @@ A, B = "replica-0", "replica-1"
 
 
 @pytest.mark.slow
-@simulate(Cluster(replica=Keeper * 3), seeds=1, faults="none")
+@simulate(Cluster(replica=Keeper * 3), coordinate=False, seeds=1, faults="none")
 def test_the_log_takes_only_whole_commits_of_the_present_reign_in_order(run):
     def after(node, collection, *row):
         run.insert(node, collection, row)

@@ -50,7 +50,7 @@ async def test_a_replica_that_cannot_stall_reports_what_it_has_skipped(
     tmp_path, capsys, monkeypatch
 ):
     site = Site(tmp_path, capsys, "sequenced.py")
-    site.file.write_text(site.file.read_text().replace("coordinate = true", ""))
+    site.file.write_text(site.file.read_text().replace("coordinate = true", "coordinate = false"))
     monkeypatch.setitem(troubles.SLIPS, "once", 1)
 
     async def say(*words: str) -> None:

@@ -69,7 +69,7 @@ class Nodes(AsyncExitStack):
     def file_of(self, *names):
         path = self.folder / f"{len(names)}.toml"
         nodes = "".join(f'{name} = "127.0.0.1:{self._ports[name]}"\n' for name in names)
-        path.write_text(f'program = "shards.py"\n[nodes]\n{nodes}')
+        path.write_text(f'program = "shards.py"\ncoordinate = false\n[nodes]\n{nodes}')
         return ClusterFile.read(path)
 
     def launch(self, name, file=None, **options):

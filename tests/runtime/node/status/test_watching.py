@@ -95,7 +95,9 @@ async def test_status_names_what_is_wrong(tmp_path: Path) -> None:
         return process.returncode, output.decode()
 
     program = "bloomish.programs.multipaxos"
-    async with launch(program, data=tmp_path, cluster_file=file, check=False) as cluster:
+    async with launch(
+        program, coordinate=False, data=tmp_path, cluster_file=file, check=False
+    ) as cluster:
         code, text = await status()
         while code:  # until a leader is established
             code, text = await status()

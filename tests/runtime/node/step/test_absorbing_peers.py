@@ -208,7 +208,7 @@ async def test_replicas_on_processes_are_silent_and_fill_one_that_has_restarted(
     async def sent():
         return sum([await counter(cluster, name, "bytes_out") for name in cluster.members])
 
-    async with bloomish.launch(copies.__file__) as cluster:
+    async with bloomish.launch(copies.__file__, coordinate=False) as cluster:
         await add(cluster, "replica-0", range(1000))
         await all_hold(cluster, cluster.members, range(1000))
         cluster.kill("replica-1")
@@ -228,7 +228,9 @@ async def test_a_new_primary_gets_again_what_it_kept_in_memory(tmp_path):
     text = Path(copies.__file__).read_text().replace("Replica * 3", "replicated(Replica, 3) * 2")
     (program := tmp_path / "groups.py").write_text(f"from bloomish import replicated\n{text}")
     nodes = ["replica-0", "replica-1"]
-    async with bloomish.launch(str(program), data=tmp_path / "data", check=False) as cluster:
+    async with bloomish.launch(
+        str(program), coordinate=False, data=tmp_path / "data", check=False
+    ) as cluster:
         await add(cluster, "replica-0", range(10))
         await add(cluster, "replica-0", [10])
         await all_hold(cluster, nodes, range(11))
@@ -240,7 +242,7 @@ async def test_a_new_primary_gets_again_what_it_kept_in_memory(tmp_path):
 @async_test
 async def test_why_follows_a_grown_value_back_through_a_trace(tmp_path, capsys):
     trace = tmp_path / "run.jsonl"
-    async with bloomish.launch(copies.__file__, trace=trace) as cluster:
+    async with bloomish.launch(copies.__file__, coordinate=False, trace=trace) as cluster:
         for item in range(3):
             await add(cluster, "replica-0", [item])
             await all_hold(cluster, cluster.members, range(item + 1))

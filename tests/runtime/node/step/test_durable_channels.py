@@ -30,7 +30,7 @@ async def kill_the_counting(folder: Path, times: int) -> None:
     told: list[Any] = []
     chance = random.Random(times)
     async with launch(
-        f"{HERE.parent / 'simulation' / 'deliveries.py'}:cluster", data=folder
+        f"{HERE.parent / 'simulation' / 'deliveries.py'}:cluster", coordinate=False, data=folder
     ) as cluster:
         names = list(cluster.members)
 

@@ -29,7 +29,7 @@ number = variables("number")
 @async_test
 async def test_an_insert_that_the_tick_cannot_take(tmp_path: Path) -> None:
     cluster = cluster_file(tmp_path, f"{HERE}/failing.py:Failing", "failing-0")
-    cluster.write_text(cluster.read_text().replace("coordinate = true", ""))
+    cluster.write_text(cluster.read_text().replace("coordinate = true", "coordinate = false"))
     async with join(cluster, name="failing-0", in_memory=True) as node:
         with pytest.raises(RowsRejected) as caught:
             await node.insert("give", [(1, 0), (2, 1), (3, 0)])

@@ -340,7 +340,7 @@ def test_a_large_tick_is_one_message(kind):
 @async_test
 async def test_a_failing_message_is_rejected_in_its_turn_on_real_nodes(tmp_path):
     async with (
-        launch(f"{__file__}:relays", data=tmp_path) as cluster,
+        launch(f"{__file__}:relays", coordinate=False, data=tmp_path) as cluster,
         cluster.connect("node-0") as a,
         cluster.connect("node-1") as b,
     ):
@@ -354,7 +354,8 @@ async def test_a_failing_message_is_rejected_in_its_turn_on_real_nodes(tmp_path)
 
 async def kill_the_chain(folder, times):
     told, chance = [], random.Random(times)
-    async with launch(f"{HERE.parent}/simulation/chained.py:cluster", data=folder) as cluster:
+    target = f"{HERE.parent}/simulation/chained.py:cluster"
+    async with launch(target, coordinate=False, data=folder) as cluster:
         names, events = [*cluster.members], itertools.count()
 
         async def check():

@@ -21,7 +21,7 @@ SLOTS = 100
 @async_test
 async def test_a_log_is_applied_in_order_and_lasts(which: str, tmp_path: Path) -> None:
     slots = range(1, SLOTS + 1)
-    async with launch(APPLYING, data=tmp_path, evaluator=which) as cluster:
+    async with launch(APPLYING, coordinate=False, data=tmp_path, evaluator=which) as cluster:
         async with cluster.connect("log-0") as node:
             current = await node.changes("current")
             await node.insert("append", [(slot, f"k{slot % 7}") for slot in slots])
@@ -32,7 +32,7 @@ async def test_a_log_is_applied_in_order_and_lasts(which: str, tmp_path: Path) -
             assert ticks == list(range(ticks[0], ticks[0] + SLOTS))
             assert await counter(cluster, "log-0", "ticks") >= SLOTS
             state = await node.contents("state")
-    async with launch(APPLYING, data=tmp_path, evaluator=which) as cluster:
+    async with launch(APPLYING, coordinate=False, data=tmp_path, evaluator=which) as cluster:
         async with cluster.connect("log-0") as node:
             assert await node.contents("applied") == [(SLOTS + 1,)]
             assert await node.contents("state") == state
@@ -41,7 +41,10 @@ async def test_a_log_is_applied_in_order_and_lasts(which: str, tmp_path: Path) -
 @async_test
 async def test_a_trace_has_every_tick(tmp_path: Path) -> None:
     file = tmp_path / "trace.jsonl"
-    async with launch(APPLYING, trace=file) as cluster, cluster.connect("log-0") as node:
+    async with (
+        launch(APPLYING, coordinate=False, trace=file) as cluster,
+        cluster.connect("log-0") as node,
+    ):
         current = await node.changes("current")
         await node.insert("append", [(slot, "k") for slot in range(1, 51)])
         await current.take(100)
@@ -53,7 +56,7 @@ async def test_a_trace_has_every_tick(tmp_path: Path) -> None:
 @async_test
 async def test_a_tick_that_fails_after_others_keeps_what_they_did(tmp_path: Path) -> None:
     """The tick fails without any arrived row that could be rejected, so the node stops."""
-    async with launch(APPLYING, data=tmp_path) as cluster:
+    async with launch(APPLYING, coordinate=False, data=tmp_path) as cluster:
         async with cluster.connect("log-0") as node:
             current = await node.watch("current")
             await node.insert("append", [(1, "a"), (2, "b"), (3, "fail")])

@@ -157,7 +157,9 @@ def test_only_kept_rows_pile_up_for_a_silent_node(monkeypatch):
 @pytest.mark.slow
 @pytest.mark.parametrize("target", [IN_MEMORY, STORING])
 def test_simulated_heartbeats_keep_their_order_through_restarts(target):
-    @simulate(target, seeds=12, faults="network,delay=0.2,duplicate=0.2,restart=6")
+    @simulate(
+        target, coordinate=False, seeds=12, faults="network,delay=0.2,duplicate=0.2,restart=6"
+    )
     def rising(run):
         for level in range(60):
             run.insert("source-0", "level", (level,))
@@ -173,7 +175,7 @@ def test_simulated_heartbeats_keep_their_order_through_restarts(target):
 
 @pytest.mark.slow
 def test_simulated_nodes_repeat_a_standing_row_ever_less_often_and_write_nothing(monkeypatch):
-    @simulate(STORING, seeds=1, faults="none")
+    @simulate(STORING, coordinate=False, seeds=1, faults="none")
     def standing(run):
         run.insert("source-0", "add", (7,))
         run.go(30)
@@ -209,7 +211,7 @@ async def until_it_holds(node, table, rows):
 @async_test
 async def test_processes_repeat_lossy_rows_without_a_commit_or_a_backlog(tmp_path: Path):
     async with (
-        launch(STORING, data=tmp_path) as cluster,
+        launch(STORING, coordinate=False, data=tmp_path) as cluster,
         cluster.connect("source-0") as source,
     ):
         async with cluster.connect("sink-0") as sink:

@@ -45,7 +45,7 @@ async def say(cluster_node: object, *numbers: int, text: str = "fine") -> None:
 @pytest.mark.slow
 @async_test
 async def test_every_reader_gets_all_and_a_late_reader_of_a_view_sees_it_whole() -> None:
-    async with launch(WEATHER) as cluster:
+    async with launch(WEATHER, coordinate=False) as cluster:
         async with cluster.connect("receiver-0") as receiver, cluster.connect("sender-0") as sender:
             early = await receiver.changes("shown")
             events = await receiver.watch("heard")
@@ -73,7 +73,7 @@ async def test_every_reader_gets_all_and_a_late_reader_of_a_view_sees_it_whole()
 @pytest.mark.slow
 @async_test
 async def test_an_insert_larger_than_a_message_arrives_whole() -> None:
-    async with launch(f"{HERE / 'failing.py'}:Failing") as cluster:
+    async with launch(f"{HERE / 'failing.py'}:Failing", coordinate=False) as cluster:
         async with cluster.connect("failing-0") as node:
             await node.insert("note", [(n, "x" * 1000) for n in range(20_000)])
             rows = await node.contents("notes")
@@ -89,7 +89,7 @@ async def test_connecting_where_nobody_is_says_so() -> None:
         await connect("127.0.0.1:1", wait=False)
     with pytest.raises(NodeUnavailable, match="host:port"):
         await connect("replica-0")
-    async with launch(WEATHER) as cluster:
+    async with launch(WEATHER, coordinate=False) as cluster:
         with pytest.raises(NodeUnavailable, match="no node 'mallory-0'"):
             await cluster.connect("mallory-0")
 
@@ -106,7 +106,7 @@ def test_a_program_needs_a_name_because_each_node_imports_it() -> None:
 @async_test
 async def test_a_directory_file_tells_hosts_where_the_nodes_are(tmp_path: Path) -> None:
     file = tmp_path / "cluster.toml"
-    async with launch(WEATHER, cluster_file=file):
+    async with launch(WEATHER, coordinate=False, cluster_file=file):
         async with connect("receiver-0", cluster=file) as node:
             assert node.address == "receiver-0"
             assert node.collections["heard"].kind == "output"
@@ -116,7 +116,7 @@ async def test_a_directory_file_tells_hosts_where_the_nodes_are(tmp_path: Path) 
 @pytest.mark.slow
 @async_test
 async def test_missing_coordination_is_logged(caplog: pytest.LogCaptureFixture) -> None:
-    async with launch(WEATHER):
+    async with launch(WEATHER, coordinate=False):
         (warning,) = caplog.messages
         assert "running without the coordination that these need: receiver." in warning
 
@@ -125,7 +125,9 @@ async def test_missing_coordination_is_logged(caplog: pytest.LogCaptureFixture) 
 @async_test
 async def test_a_node_that_dies_is_restarted_when_asked_to() -> None:
     told: list[str] = []
-    launching = launch(WEATHER, restart="on-failure", report=told.append, check=False)
+    launching = launch(
+        WEATHER, coordinate=False, restart="on-failure", report=told.append, check=False
+    )
     async with launching as cluster:
         for time in range(1, 3):
             cluster.kill("receiver-0")
@@ -153,7 +155,7 @@ async def test_a_target_that_does_not_load_is_a_failed_start(tmp_path: Path) -> 
     os.environ["BLOOMISH_TEST_PID"] = str(os.getpid())
     try:
         with pytest.raises(StartFailed, match="fragile-0 did not start.*not here"):
-            async with launch(program):
+            async with launch(program, coordinate=False):
                 raise AssertionError("it must not start")
     finally:
         del os.environ["BLOOMISH_TEST_PID"]
@@ -189,7 +191,7 @@ def test_no_orphan_outlives_a_supervisor_that_is_killed() -> None:
 @pytest.mark.slow
 @async_test
 async def test_a_node_with_nothing_to_do_uses_no_cpu() -> None:
-    async with launch(f"{TIMERS}:idle") as cluster:
+    async with launch(f"{TIMERS}:idle", coordinate=False) as cluster:
         processes = [psutil.Process(one.process.pid) for one in cluster.members.values()]  # type: ignore[union-attr]
         used = [1.0]
         for _ in range(5):  # polling would show every second; the work after a start ends soon
@@ -207,7 +209,7 @@ async def test_a_node_with_nothing_to_do_uses_no_cpu() -> None:
 async def test_standing_sends_to_each_other_do_not_ping_pong() -> None:
     """The waits double: 0.05, 0.1, 0.2, ... s.  Each resend causes one tick at the other node."""
     async with launch(
-        f"{TIMERS}:gossip", limits={"resend_first": 0.05, "resend_last": 100.0}
+        f"{TIMERS}:gossip", coordinate=False, limits={"resend_first": 0.05, "resend_last": 100.0}
     ) as cluster:
         async with cluster.connect("talker-0") as node:
             known = await node.watch("known")
@@ -229,7 +231,7 @@ async def test_a_standing_send_is_resent_until_it_stands_no_more(
     program: str, asking: str, answering: str
 ) -> None:
     async with launch(
-        f"{TIMERS}:{program}", limits={"resend_first": 0.02, "resend_last": 0.05}
+        f"{TIMERS}:{program}", coordinate=False, limits={"resend_first": 0.02, "resend_last": 0.05}
     ) as cluster:
         async with cluster.connect(asking) as asker, cluster.connect(answering) as answerer:
             answered = await asker.watch("answered")
@@ -246,7 +248,7 @@ async def test_a_standing_send_is_resent_until_it_stands_no_more(
 
 @async_test
 async def test_a_suspended_process_fires_no_burst() -> None:
-    async with launch(f"{TIMERS}:Clock") as cluster:
+    async with launch(f"{TIMERS}:Clock", coordinate=False) as cluster:
         async with cluster.connect("clock-0") as node:
             beats = await node.watch("beat")
             await beats.take(3)
@@ -267,7 +269,7 @@ async def test_a_suspended_process_fires_no_burst() -> None:
 @pytest.mark.slow
 @async_test
 async def test_a_killed_node_restarts_from_its_last_committed_tick(tmp_path: Path) -> None:
-    async with launch(WEATHER, data=tmp_path) as cluster:
+    async with launch(WEATHER, coordinate=False, data=tmp_path) as cluster:
         async with cluster.connect("receiver-0") as receiver, cluster.connect("sender-0") as sender:
             shown = await receiver.changes("shown")
             await say(sender, *range(100))
@@ -300,7 +302,7 @@ async def test_what_a_host_was_shown_is_on_disk(tmp_path: Path) -> None:
 
     The receiver sends nothing, so its ticks may wait for a commit.
     """
-    async with launch(WEATHER, data=tmp_path) as cluster:
+    async with launch(WEATHER, coordinate=False, data=tmp_path) as cluster:
         async with cluster.connect("sender-0") as sender:
             seen: list[object] = []
             for number in range(3):
@@ -328,7 +330,9 @@ async def test_values_of_every_sort_pass_through_hosts_and_the_disk(
     merged = ("x", frozenset({1, 2, 5}), ((3, 3), (4, 3)), (((1, "a"), (2, "b")), True))
     anything = [("x", b"\0"), ("x", (1, "q", None, True, 2.0))]
     for restarted in (False, True):
-        async with launch(HERE / "lattices.py", data=tmp_path, evaluator=evaluator) as cluster:
+        async with launch(
+            HERE / "lattices.py", coordinate=False, data=tmp_path, evaluator=evaluator
+        ) as cluster:
             async with cluster.connect("keeper-0") as node:
                 shown = node.changes("shown")
                 if restarted:
@@ -354,7 +358,7 @@ async def test_values_of_every_sort_pass_through_hosts_and_the_disk(
 async def test_an_insert_returns_after_its_commit(tmp_path: Path) -> None:
     program = f"{HERE / 'failing.py'}:Failing"
     for round_ in range(3):
-        async with launch(program, data=tmp_path) as cluster:
+        async with launch(program, coordinate=False, data=tmp_path) as cluster:
             async with cluster.connect("failing-0") as node:
                 assert len(await node.contents("notes")) == round_
                 await node.insert("note", [(round_, "x")])
@@ -367,7 +371,7 @@ async def test_a_torn_store_is_named(tmp_path: Path) -> None:
     file = tmp_path / "receiver-0.sqlite"
     file.write_bytes(b"this is no database" * 1000)
     with pytest.raises(StartFailed, match="receiver-0.sqlite: file is not a database; the file is"):
-        async with launch(WEATHER, data=tmp_path):
+        async with launch(WEATHER, coordinate=False, data=tmp_path):
             raise AssertionError("it must not start")
 
 
@@ -378,7 +382,7 @@ async def test_a_torn_store_is_named(tmp_path: Path) -> None:
 @async_test
 async def test_with_tls_rows_flow_between_those_who_prove_their_names(tmp_path: Path) -> None:
     add_certificates(tmp_path, ["sender-0", "sender-1", "receiver-0", "client"])
-    async with launch(WEATHER, tls=tmp_path) as cluster:
+    async with launch(WEATHER, coordinate=False, tls=tmp_path) as cluster:
         async with cluster.connect("receiver-0") as receiver, cluster.connect("sender-0") as sender:
             heard = await receiver.watch("heard")
             await say(sender, 1)
@@ -399,7 +403,7 @@ async def test_with_tls_rows_flow_between_those_who_prove_their_names(tmp_path: 
 @async_test
 async def test_a_node_with_anothers_certificate_is_refused(tmp_path: Path) -> None:
     add_certificates(tmp_path, ["sender-0", "sender-1", "receiver-0", "client"])
-    async with launch(WEATHER, tls=tmp_path) as cluster:
+    async with launch(WEATHER, coordinate=False, tls=tmp_path) as cluster:
         impostor = Credentials.from_folder(tmp_path, "sender-0").client()
         host, port = cluster.directory.find("receiver-0")
         peer = Peer(*await asyncio.open_connection(host, port, ssl=impostor))
@@ -411,7 +415,7 @@ async def test_a_node_with_anothers_certificate_is_refused(tmp_path: Path) -> No
     for kind in ("pem", "key"):
         (tmp_path / f"sender-1.{kind}").write_bytes((tmp_path / f"sender-0.{kind}").read_bytes())
     with pytest.raises(StartFailed, match="sender-1 .* certificate is for sender-0"):
-        async with launch(WEATHER, tls=tmp_path):
+        async with launch(WEATHER, coordinate=False, tls=tmp_path):
             raise AssertionError("it must not start")
 
 
@@ -420,7 +424,7 @@ async def test_a_node_with_anothers_certificate_is_refused(tmp_path: Path) -> No
 async def test_a_missing_certificate_is_named(tmp_path: Path) -> None:
     add_certificates(tmp_path, ["sender-0", "receiver-0", "client"])
     with pytest.raises(StartFailed, match="sender-1.pem is missing"):
-        async with launch(WEATHER, tls=tmp_path):
+        async with launch(WEATHER, coordinate=False, tls=tmp_path):
             raise AssertionError("it must not start")
 
 
@@ -433,7 +437,7 @@ async def test_a_trace_can_be_read_back(tmp_path: Path) -> None:
     from bloomish.runtime.trace.trace import EventRecord, TickRecord, read, to_line
 
     file = tmp_path / "trace.jsonl"
-    async with launch(WEATHER, trace=file) as cluster:
+    async with launch(WEATHER, coordinate=False, trace=file) as cluster:
         async with cluster.connect("receiver-0") as receiver, cluster.connect("sender-0") as sender:
             heard = await receiver.watch("heard")
             await say(sender, 1, text="boom")

@@ -27,7 +27,7 @@ def readable_file(path):
 @async_test
 async def test_only_the_cluster_file_opens_the_ports_of_a_run(tmp_path):
     file, trace = tmp_path / "cluster.toml", readable_file(tmp_path / "trace.jsonl")
-    async with launch(WEATHER, cluster_file=file, trace=trace) as cluster:
+    async with launch(WEATHER, coordinate=False, cluster_file=file, trace=trace) as cluster:
         directory = cluster.directory
         assert mode_of(file) == mode_of(trace) == 0o600
         async with connect("receiver-0", cluster=file) as node:
@@ -52,6 +52,6 @@ def test_each_trace_is_private_and_so_is_its_page(tmp_path):
     of_node = readable_file(tmp_path / "node.jsonl")
     TraceFile(str(of_node), pytest.fail).close()
     simulated = readable_file(tmp_path / "run.jsonl")
-    assert run(["sim", WEATHER, "--seed", "1", "--trace", str(simulated)]) == 0
+    assert run(["sim", "--no-coordinate", WEATHER, "--seed", "1", "--trace", str(simulated)]) == 0
     assert run(["trace", str(simulated)]) == 0
     assert {*map(mode_of, (of_node, simulated, tmp_path / "run.html"))} == {0o600}

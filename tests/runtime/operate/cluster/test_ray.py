@@ -115,7 +115,11 @@ async def test_acknowledged_writes_survive_the_loss_of_machines(
     from bloomish.runtime.operate.cluster.ray_launcher import RayMachines
 
     async with launch(
-        "bloomish.programs.kvs", data=tmp_path, restart="on-failure", launcher=RayMachines()
+        "bloomish.programs.kvs",
+        coordinate=False,
+        data=tmp_path,
+        restart="on-failure",
+        launcher=RayMachines(),
     ) as cluster:
         writer = Writer(cluster)
         writing = asyncio.create_task(writer.write())

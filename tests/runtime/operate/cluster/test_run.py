@@ -61,13 +61,22 @@ def test_a_log_comes_to_rest() -> None:
 @pytest.mark.slow
 def test_a_role_takes_turns_and_a_star_means_every_node(puts: str) -> None:
     done = bloomish(
-        "run", KVS, "--feed", f"client:want={puts}", "--watch", "client:done", "--until-quiet"
+        "run",
+        "--no-coordinate",
+        KVS,
+        "--feed",
+        f"client:want={puts}",
+        "--watch",
+        "client:done",
+        "--until-quiet",
     )
     assert printed(done) == ["client-0  done(1)", "client-0  done(3)", "client-1  done(2)"]
     assert done.returncode == 0, done.stderr
     assert "3 nodes ready after" in done.stderr
     assert "3 rows fed" in done.stderr
-    done = bloomish("run", KVS, "--feed", f"client-*:want={puts}", "--until-quiet")
+    done = bloomish(
+        "run", "--no-coordinate", KVS, "--feed", f"client-*:want={puts}", "--until-quiet"
+    )
     assert len(printed(done)) == 6
 
 
@@ -75,7 +84,15 @@ def test_a_role_takes_turns_and_a_star_means_every_node(puts: str) -> None:
 def test_json_lines_in_and_out_and_standard_input() -> None:
     lines = '[1, "a", "x"]\n{"value": "y", "request": 2, "key": "b"}\n'
     done = bloomish(
-        "run", KVS, "--feed", "client-1:want=-", "--until-quiet", "--format", "json", stdin=lines
+        "run",
+        "--no-coordinate",
+        KVS,
+        "--feed",
+        "client-1:want=-",
+        "--until-quiet",
+        "--format",
+        "json",
+        stdin=lines,
     )
     *rows, summary = map(json.loads, done.stdout.splitlines())
     assert sorted((one["node"], one["collection"], one["row"][0]) for one in rows) == [
@@ -103,7 +120,7 @@ def test_a_bad_line_of_a_file_is_told_before_anything_starts(
 ) -> None:
     file = tmp_path / "bad.csv"
     file.write_text(f"1,a,x\n{line}\n")
-    done = bloomish("run", KVS, "--feed", f"client:want={file}", "--until-quiet")
+    done = bloomish("run", "--no-coordinate", KVS, "--feed", f"client:want={file}", "--until-quiet")
     assert done.returncode == 2
     assert complaint in done.stderr
     assert "a row is want(request: int, key: str, value: str)" in done.stderr
@@ -127,7 +144,16 @@ def test_a_bad_line_of_a_file_is_told_before_anything_starts(
 def test_a_bad_line_of_the_standard_input_is_told_and_the_run_goes_on(
     lines: bytes, complaints: Sequence[str]
 ) -> None:
-    arguments = ["run", KVS, "--feed", "client-1:want=-", "--until-quiet", "--watch", "done"]
+    arguments = [
+        "run",
+        "--no-coordinate",
+        KVS,
+        "--feed",
+        "client-1:want=-",
+        "--until-quiet",
+        "--watch",
+        "done",
+    ]
     done = bloomish(*arguments, stdin=lines)
     assert printed(done) == ["client-1  done(1)", "client-1  done(2)"]
     told = [line for line in done.stderr.splitlines() if line.startswith("standard input:")]
@@ -161,7 +187,7 @@ def test_a_bad_line_of_the_standard_input_is_told_and_the_run_goes_on(
 def test_wrong_options_exit_with_2_and_say_what_would_be_right(
     arguments: Sequence[str], complaint: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert run(["run", *arguments]) == 2
+    assert run(["run", "--no-coordinate", *arguments]) == 2
     said = capsys.readouterr().err
     assert complaint in said and "Traceback" not in said
     assert said.startswith(("bloomish: ", "Usage: "))  # click says the latter
@@ -171,7 +197,7 @@ def test_wrong_options_exit_with_2_and_say_what_would_be_right(
 def test_for_some_seconds_and_a_violated_invariant(tmp_path: Path) -> None:
     note, record = '["receiver-0", -5, "below zero"]', tmp_path / "run.jsonl"
     options = ["--feed", "sender-0:say=-", "--for", "3", "--trace", str(record)]
-    done = bloomish("run", WEATHER, *options, stdin=note)
+    done = bloomish("run", "--no-coordinate", WEATHER, *options, stdin=note)
     assert "receiver-0  violated: negative(-5)" in printed(done)
     assert done.returncode == 1
     assert "invariant violated at tick" in done.stderr
@@ -189,7 +215,9 @@ def test_for_some_seconds_and_a_violated_invariant(tmp_path: Path) -> None:
 def test_what_two_options_watch_is_printed_and_counted_once() -> None:
     watches = ["--watch", "negative", "--watch", "receiver-0:negative"]
     arguments = ["--feed", "sender-0:say=-", "--for", "3", "--format", "json", *watches]
-    done = bloomish("run", WEATHER, *arguments, stdin='["receiver-0", -5, "below zero"]')
+    done = bloomish(
+        "run", "--no-coordinate", WEATHER, *arguments, stdin='["receiver-0", -5, "below zero"]'
+    )
     told = [json.loads(line) for line in done.stdout.splitlines()]
     assert [one["kind"] for one in told] == ["violation", "summary"]
     assert told[-1]["violations"] == 1
@@ -204,7 +232,7 @@ def test_a_console_that_knows_few_letters_ends_no_run(tmp_path: Path) -> None:
         '    falls <= [("☃",)]\n    seen <= falls\n'
     )
     done = subprocess.run(
-        [sys.executable, "-m", "bloomish", "run", str(program), "--until-quiet"],
+        [sys.executable, "-m", "bloomish", "run", "--no-coordinate", str(program), "--until-quiet"],
         env=os.environ | {"PYTHONIOENCODING": "ascii"},
         cwd=ROOT,
         capture_output=True,
@@ -228,7 +256,9 @@ def test_views_are_printed_as_they_come_and_go(tmp_path: Path) -> None:
         "    kept(n) <- drop(n)\n"
         "    shown(n) <= kept(n)\n"
     )
-    done = bloomish("run", str(program), "--feed", "drop=-", "--until-quiet", stdin="[2]\n")
+    done = bloomish(
+        "run", "--no-coordinate", str(program), "--feed", "drop=-", "--until-quiet", stdin="[2]\n"
+    )
     assert done.stdout.splitlines() == [
         "view-0  shown(1)",
         "view-0  shown(2)",
@@ -244,11 +274,11 @@ def test_the_trace_has_a_header_and_a_full_disk_does_not_end_the_run(
     file = tmp_path / "trace.jsonl"
     file.write_text('{"kind":"note"} of an earlier run\n')
     feed = ["--feed", f"client-0:want={puts}", "--until-quiet"]
-    assert bloomish("run", KVS, *feed, "--trace", str(file)).returncode == 0
+    assert bloomish("run", "--no-coordinate", KVS, *feed, "--trace", str(file)).returncode == 0
     head = json.loads(file.read_text().splitlines()[0])
     assert (head["kind"], head["source"]) == ("run", "processes")
     assert head["nodes"] == ["server-0", "client-0", "client-1"]
-    done = bloomish("run", KVS, *feed, "--trace", "/dev/full")
+    done = bloomish("run", "--no-coordinate", KVS, *feed, "--trace", "/dev/full")
     assert done.returncode == 0
     assert len(printed(done)) == 3
     assert "cannot write the trace /dev/full" in done.stderr
@@ -258,7 +288,9 @@ def test_the_trace_has_a_header_and_a_full_disk_does_not_end_the_run(
 @pytest.mark.slow
 def test_a_node_that_dies_is_reported_and_counts(tmp_path: Path) -> None:
     program = f"{HERE / 'failing.py'}:Hopeless"
-    done = bloomish("run", program, "--feed", "arm=-", "--for", "30", stdin="[0]\n")
+    done = bloomish(
+        "run", "--no-coordinate", program, "--feed", "arm=-", "--for", "30", stdin="[0]\n"
+    )
     assert done.returncode == 1
     assert "hopeless-0 is gone: a tick fails even without arrived rows" in done.stderr
 
@@ -267,7 +299,16 @@ def test_a_node_that_dies_is_reported_and_counts(tmp_path: Path) -> None:
 def test_a_death_that_a_restart_repairs_is_told_and_no_row_is_printed_again() -> None:
     program = f"{HERE / 'failing.py'}:Hopeless"
     done = bloomish(
-        "run", program, "--feed", "arm=-", "--for", "6", "--restart", "on-failure", stdin="[0]\n"
+        "run",
+        "--no-coordinate",
+        program,
+        "--feed",
+        "arm=-",
+        "--for",
+        "6",
+        "--restart",
+        "on-failure",
+        stdin="[0]\n",
     )
     assert "hopeless-0 is gone (a tick fails even without arrived rows" in done.stderr
     assert "restarting it" in done.stderr
@@ -277,21 +318,32 @@ def test_a_death_that_a_restart_repairs_is_told_and_no_row_is_printed_again() ->
 
 @pytest.mark.slow
 def test_missing_coordination_and_durable_tables_in_memory_are_told(tmp_path: Path) -> None:
-    told = bloomish("run", KVS, "--for", "0").stderr
+    told = bloomish("run", "--no-coordinate", KVS, "--for", "0").stderr
     missing = "running without the coordination that these need: server.store, client.answer"
     assert told.count(missing) == 1
     assert "durable rows in a temporary folder (--data DIR keeps them)" in told
-    assert "durable rows in memory only" in bloomish("run", KVS, "--for", "0", "--in-memory").stderr
+    assert (
+        "durable rows in memory only"
+        in bloomish("run", "--no-coordinate", KVS, "--for", "0", "--in-memory").stderr
+    )
     closure = str(ROOT / "programs" / "closure.py")
     for arguments in ([KVS, "--coordinate", "--data", str(tmp_path)], [closure]):
-        told = bloomish("run", *arguments, "--for", "0").stderr
+        told = bloomish("run", "--no-coordinate", *arguments, "--for", "0").stderr
         assert "ready" in told and "WARNING" not in told and "in memory" not in told
 
 
 @pytest.mark.slow
 def test_rows_that_a_tick_cannot_take_are_told() -> None:
     program = f"{HERE / 'failing.py'}:Failing"
-    done = bloomish("run", program, "--feed", "give=-", "--until-quiet", stdin="[1, 0]\n[2, 5]\n")
+    done = bloomish(
+        "run",
+        "--no-coordinate",
+        program,
+        "--feed",
+        "give=-",
+        "--until-quiet",
+        stdin="[1, 0]\n[2, 5]\n",
+    )
     assert done.returncode == 1
     assert "the node rejected 1 row" in done.stderr
 
@@ -301,8 +353,9 @@ def test_rows_that_a_tick_cannot_take_are_told() -> None:
 async def test_ctrl_c_stops_every_node_in_order(tmp_path: Path) -> None:
     file = tmp_path / "nodes.json"
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "bloomish", "run", KVS, "--cluster", str(file), "--data",
-        str(tmp_path), cwd=ROOT, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
+        sys.executable, "-m", "bloomish", "run", "--no-coordinate", KVS, "--cluster", str(file),
+        "--data", str(tmp_path), cwd=ROOT, stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.PIPE,
     )  # fmt: skip
 
     async def ready() -> bool:
@@ -325,7 +378,17 @@ async def test_ctrl_c_stops_every_node_in_order(tmp_path: Path) -> None:
 @pytest.mark.parametrize("presses", [1, 2])
 def test_ctrl_c_ends_a_run_of_which_a_node_does_not_answer(presses: int) -> None:
     run = subprocess.Popen(
-        [sys.executable, "-m", "bloomish", "run", KVS, "--until-quiet", "--for", "60"],
+        [
+            sys.executable,
+            "-m",
+            "bloomish",
+            "run",
+            "--no-coordinate",
+            KVS,
+            "--until-quiet",
+            "--for",
+            "60",
+        ],
         cwd=ROOT,
         stderr=subprocess.PIPE,
         text=True,
@@ -350,7 +413,7 @@ def test_ctrl_c_ends_a_run_of_which_a_node_does_not_answer(presses: int) -> None
 def test_counters_are_shown_on_a_terminal() -> None:
     run = pexpect.spawn(
         sys.executable,
-        ["-m", "bloomish", "run", KVS],
+        ["-m", "bloomish", "run", "--no-coordinate", KVS],
         cwd=str(ROOT),
         env=os.environ | {"TERM": "xterm", "COLUMNS": "120"},
         timeout=60,

@@ -27,7 +27,8 @@ class Site:
         self, folder: Path, target: str, names: Sequence[str], stack: ExitStack, settings: str = ""
     ) -> None:
         self.folder, self.file, self._stack = folder, folder / "cluster.toml", stack
-        self._settings = settings
+        is_stated = "coordinate" in settings  # a comment can leave the mode open
+        self._settings = settings if is_stated else f"coordinate = false\n{settings}"
         self._addresses = [f'{name} = "127.0.0.1:{free_port()}"' for name in names]
         self.nodes = {}
         self.install(target)

@@ -56,7 +56,7 @@ def test_go_lets_all_its_time_pass_however_many_ticks_that_takes(tmp_path):
     path = tmp_path / "counting.py"
     path.write_text(LEASES + COUNTING)
 
-    @simulate(str(path), seeds=1, faults="none", ticks=10)
+    @simulate(str(path), coordinate=False, seeds=1, faults="none", ticks=10)
     def test(run):
         (node,) = run.nodes
         start = run.now

@@ -45,7 +45,7 @@ class Shelf(Program):
 
 @pytest.mark.parametrize("evaluator", ["auto", "reference"])
 def test_rows_have_names_and_still_act_as_tuples(evaluator):
-    @simulate(Shelf, seeds=1, faults="none", evaluator=evaluator)
+    @simulate(Shelf, coordinate=False, seeds=1, faults="none", evaluator=evaluator)
     def read(run):
         run.insert("shelf-0", "put", ("tea", 2, {"green": True}))
         run.insert("shelf-0", "pair", (1, 2))
@@ -83,7 +83,7 @@ def echo(**kind):
 
 
 def warnings_of(cluster, *inserted, **options):
-    @simulate(cluster, seeds=3, **options)
+    @simulate(cluster, coordinate=False, seeds=3, **options)
     def send(run):
         run.insert(*inserted)
         run.quiet()
@@ -119,7 +119,7 @@ def test_the_warning_can_show_any_value():
 
 
 def test_a_failed_test_names_the_lost_message():
-    @simulate(echo(), seeds=1, faults="none")
+    @simulate(echo(), coordinate=False, seeds=1, faults="none")
     def is_answered(run):
         run.insert("client-0", "send", ("server", 7))
         run.quiet()

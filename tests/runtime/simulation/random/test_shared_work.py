@@ -101,7 +101,7 @@ def test_a_later_process_finds_the_protocol_and_the_plan(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize(("before", "during"), [(700, 200_000), (0, 0), (10**6, 10**6)])
 def test_the_collector_is_tuned_only_during_a_test(before, during):
-    @simulate(planted.hasty, seeds=1, faults="none")
+    @simulate(planted.hasty, coordinate=False, seeds=1, faults="none")
     def fails(run):
         raise ValueError(f"threshold {gc.get_threshold()[0]};")
 

@@ -10,7 +10,7 @@ from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
 from tests.runtime.simulation import planted
 
 
-@simulate(planted.patient, seeds=10, faults="network,restart=1")
+@simulate(planted.patient, coordinate=False, seeds=10, faults="network,restart=1")
 def test_a_patient_client_is_answered(run: SimulatedRun, tmp_path: Path) -> None:
     assert tmp_path.is_dir()  # fixtures come after the run
     run.insert("client-0", "want", (1,))
@@ -21,7 +21,7 @@ def test_a_patient_client_is_answered(run: SimulatedRun, tmp_path: Path) -> None
 
 
 class TestInAClass:
-    @simulate(planted.patient, seeds=2, faults="none")
+    @simulate(planted.patient, coordinate=False, seeds=2, faults="none")
     def test_a_method_gets_its_object_too(self, run: SimulatedRun, tmp_path: Path) -> None:
         assert isinstance(self, TestInAClass) and tmp_path.is_dir()
         assert run.nodes
@@ -34,12 +34,14 @@ def test_a_failure_is_shrunk_and_says_how_to_replay_it() -> None:
         assert run.rows("server-0", "seen") == [(1,)], "not seen"
 
     with pytest.raises(AssertionError) as caught:
-        simulate(planted.hasty, seeds=100, faults="loss=0.2,restart=0")(arrives)()
+        simulate(planted.hasty, coordinate=False, seeds=100, faults="loss=0.2,restart=0")(arrives)()
     text = str(caught.value)
     assert "faults: drop client-0>server-0#1\n" in text and "schedule=" in text
     with pytest.raises(AssertionError, match="not seen"):
-        simulate(planted.hasty, seeds=[0], schedule="drop client-0>server-0#1")(arrives)()
-    simulate(planted.hasty, seeds=[0], schedule="")(arrives)()
+        simulate(planted.hasty, coordinate=False, seeds=[0], schedule="drop client-0>server-0#1")(
+            arrives
+        )()
+    simulate(planted.hasty, coordinate=False, seeds=[0], schedule="")(arrives)()
 
 
 def test_shrinking_keeps_the_failure() -> None:
@@ -55,7 +57,7 @@ def test_shrinking_keeps_the_failure() -> None:
         assert len(seen) == 2, "only one"
 
     with pytest.raises(AssertionError) as caught:
-        simulate(planted.hasty, seeds=[2], faults="loss=0.5")(arrive)()
+        simulate(planted.hasty, coordinate=False, seeds=[2], faults="loss=0.5")(arrive)()
     assert str(caught.value).startswith("none\n")
     assert "drop client-0>server-0#1; drop client-0>server-0#2" in str(caught.value)
 
@@ -67,7 +69,9 @@ def test_declared_properties_are_checked() -> None:
         run.quiet()
 
     with pytest.raises(AssertionError, match="torn"):
-        simulate(planted.forgetful, seeds=200, faults="default,restart=3")(stand)()
+        simulate(planted.forgetful, coordinate=False, seeds=200, faults="default,restart=3")(
+            stand
+        )()
 
 
 @pytest.mark.slow

@@ -17,7 +17,7 @@ class Notes(Program):
 
 def test_a_rejected_row_fails_only_a_strict_run(tmp_path, capsys):
     (file := tmp_path / "strict_notes.py").write_text(PROGRAM)
-    words = ["sim", str(file), "--seeds", "3", "--rows", "8", "--faults", "none"]
+    words = ["sim", "--no-coordinate", str(file), "--seeds", "3", "--rows", "8", "--faults", "none"]
     assert run(words) == 0
     assert run([*words, "--strict"]) == 1
     assert "rejected a row of notes-0" in capsys.readouterr().out
@@ -26,7 +26,9 @@ def test_a_rejected_row_fails_only_a_strict_run(tmp_path, capsys):
 def test_the_failure_of_a_story_is_replayed(tmp_path, capsys):
     (file := tmp_path / "told_notes.py").write_text(PROGRAM)
     (story := tmp_path / "late.txt").write_text('7.5 notes-0 put(7000, "x")\n')
-    assert run(["sim", str(file), "--story", str(story), "--format", "json"]) == 1
+    assert (
+        run(["sim", "--no-coordinate", str(file), "--story", str(story), "--format", "json"]) == 1
+    )
     report = json.loads(capsys.readouterr().out)
     assert report["seed"] == 0 and "secret(7000)" in report["violations"][0]
     assert f"--story {story}" in report["replay"]
@@ -35,7 +37,7 @@ def test_the_failure_of_a_story_is_replayed(tmp_path, capsys):
 def test_each_story_of_a_folder_must_go_as_told(tmp_path, capsys):
     (file := tmp_path / "folder_notes.py").write_text(PROGRAM)
     (folder := tmp_path / "stories").mkdir()
-    words = ["sim", str(file), "--seeds", "1", "--story", str(folder)]
+    words = ["sim", "--no-coordinate", str(file), "--seeds", "1", "--story", str(folder)]
     assert run(words) == 2
     assert "has no story" in capsys.readouterr().err
     (folder / "story.txt").write_text('0.1 notes-0 put(1, "x")\nend notes-0 shows notes(1, "x")\n')

@@ -111,6 +111,18 @@ def test_they_are_not_if_a_disk_has_more_or_the_program_promises_more(source_of,
 @pytest.mark.slow
 def test_why_names_the_peer_of_a_fetched_row(source_of, tmp_path, capsys):
     trace = str(tmp_path / "run.jsonl")
-    run(["sim", source_of(), "--seed", "1", "--schedule", f"join {C} 4", "--trace", trace])
+    run(
+        [
+            "sim",
+            "--no-coordinate",
+            source_of(),
+            "--seed",
+            "1",
+            "--schedule",
+            f"join {C} 4",
+            "--trace",
+            trace,
+        ]
+    )
     run(["why", f'counts("{A}", _)', "--trace", trace, "--node", C])
     assert "fetched from replica-" in capsys.readouterr().out

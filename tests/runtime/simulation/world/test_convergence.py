@@ -88,13 +88,13 @@ def test_a_row_that_is_sent_once_can_be_lost(
 def test_the_simulator_compares_replicas_at_rest(
     capsys: pytest.CaptureFixture[str], name: str, status: int
 ) -> None:
-    report = reported(capsys, "sim", name, "--seeds", "10")
+    report = reported(capsys, "sim", "--no-coordinate", name, "--seeds", "10")
     assert report["status"] == status
     assert ("replicas differ: gone" in str(report["violations"])) == bool(status)
 
 
 def test_one_node_agrees_with_nobody(capsys: pytest.CaptureFixture[str]) -> None:
-    report = reported(capsys, "sim", "alone", "--seeds", "2")
+    report = reported(capsys, "sim", "--no-coordinate", "alone", "--seeds", "2")
     assert report["status"] == 3
     untested = report["untested"]
     assert [one["property"] for one in untested] == [  # type: ignore[attr-defined]
@@ -110,9 +110,11 @@ def test_the_decorator_tests_it_too() -> None:
         run.insert("node-0", "take", (1,))
         run.quiet()
 
-    simulate(f"{AGREEING}:merged", seeds=2)(put_and_take)()
+    simulate(f"{AGREEING}:merged", coordinate=False, seeds=2)(put_and_take)()
     with pytest.raises(AssertionError, match="replicas differ: gone of node-0"):
-        simulate(f"{AGREEING}:unstated", seeds=2, converged=["gone"])(put_and_take)()
+        simulate(f"{AGREEING}:unstated", coordinate=False, seeds=2, converged=["gone"])(
+            put_and_take
+        )()
 
 
 def test_a_subclass_states_what_it_inherits() -> None:

@@ -29,7 +29,7 @@ def totals(evaluator):
     """Return the counts of some runs with faults, and fail if a message did not count once."""
     found = []
 
-    @simulate(COUNTING, seeds=2, faults=FAULTS, evaluator=evaluator)
+    @simulate(COUNTING, coordinate=False, seeds=2, faults=FAULTS, evaluator=evaluator)
     def each_event_counts_once(run):
         load(run)
         assert counts(run, "received") == [sum(counts(run, "sent"))] * 3
@@ -78,7 +78,7 @@ def test_a_simulated_disk_syncs_when_the_engine_says_so(monkeypatch, forgets_the
     if forgets_the_sync:
         monkeypatch.setattr(_engine, "NativeCore", mistaken)
 
-    @simulate(Cluster(node=Telling * 2), seeds=1, faults="none")
+    @simulate(Cluster(node=Telling * 2), coordinate=False, seeds=1, faults="none")
     def tell(run):
         run.go(0.05)
         run.insert("node-0", "put", (7,))

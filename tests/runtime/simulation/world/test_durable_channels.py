@@ -24,7 +24,7 @@ def load(run: SimulatedRun) -> None:
 
 
 @pytest.mark.slow
-@simulate(COUNTING, seeds=40, faults=FAULTS)
+@simulate(COUNTING, coordinate=False, seeds=40, faults=FAULTS)
 def test_each_event_counts_once_at_each_node(run: SimulatedRun) -> None:
     load(run)
     assert counts(run, "received") == [sum(counts(run, "sent"))] * 3

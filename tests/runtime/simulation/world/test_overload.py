@@ -15,7 +15,7 @@ from tests.runtime.simulation.world.test_durable_channels import COUNTING, count
 
 
 @pytest.mark.slow
-@simulate(COUNTING, seeds=8, faults="overload,restart=3")
+@simulate(COUNTING, coordinate=False, seeds=8, faults="overload,restart=3")
 def test_each_event_counts_once_at_each_node(run):
     load(run)
     assert counts(run, "received") == [sum(counts(run, "sent"))] * 3

@@ -333,7 +333,17 @@ def test_the_command_finds_shrinks_and_replays(
 ) -> None:
     target = f"{PLANTED}:hasty"
     record = tmp_path / "run.jsonl"
-    arguments = ["sim", target, "--faults", "loss=0.3", "--rows", "1", "--format", "json"]
+    arguments = [
+        "sim",
+        "--no-coordinate",
+        target,
+        "--faults",
+        "loss=0.3",
+        "--rows",
+        "1",
+        "--format",
+        "json",
+    ]
     assert run([*arguments, "--trace", str(record)]) == 1
     report = json.loads(capsys.readouterr().out)
     assert report["violations"] and len(report["schedule"]) >= 1
@@ -350,13 +360,13 @@ def test_the_command_finds_shrinks_and_replays(
 
 def test_the_command_is_quiet_about_what_holds(capsys: pytest.CaptureFixture[str]) -> None:
     target = f"{Path(__file__).parents[1] / 'untried.py'}:Tested"
-    assert run(["sim", target, "--seeds", "5"]) == 0
+    assert run(["sim", "--no-coordinate", target, "--seeds", "5"]) == 0
     assert "no property was violated" in capsys.readouterr().out
 
 
 def test_the_command_counts_rejected_rows(capsys: pytest.CaptureFixture[str]) -> None:
     program = PLANTED.parents[1] / "node" / "failing.py"
-    assert run(["sim", f"{program}:Failing", "--seeds", "3"]) == 3
+    assert run(["sim", "--no-coordinate", f"{program}:Failing", "--seeds", "3"]) == 3
     output = capsys.readouterr().out
     assert "rejected because their ticks failed, for example:" in output and "failing.py:" in output
 
@@ -371,5 +381,8 @@ def test_nodes_of_dedalus_programs_are_where_their_facts_are(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     path = str(PROGRAMS / "dedalus" / "broadcast_naive.ded")
-    assert run(["sim", path, "--seeds", "2", "--for", "30", "--format", "json"]) == 0
+    assert (
+        run(["sim", "--no-coordinate", path, "--seeds", "2", "--for", "30", "--format", "json"])
+        == 0
+    )
     assert json.loads(capsys.readouterr().out)["nodes"] == ["a", "b", "c"]
