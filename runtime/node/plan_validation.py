@@ -6,17 +6,24 @@ A new cluster does not start while its plan has an open choice.  With other gaps
 import logging
 import os
 from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
+from bloomish.analysis.compile_target_services import target_for_cluster
+from bloomish.analysis.coordination.editing.steps import steps_of
+from bloomish.analysis.coordination.plan.saved_plan import steps_as_data
 from bloomish.analysis.load_with_coordination import (
     NOT_APPLIED,
+    CannotBeCoordinated,
     cannot_coordinate_error,
     has_applied_saved_plan,
+    load_target,
     open_warnings,
     refusals_text,
     take_planner_report,
 )
-from bloomish.analysis.plan_gaps import HAS_WARNED, require_answers
+from bloomish.analysis.plan_gaps import HAS_WARNED, added_gaps, plan_gaps, require_answers
 from bloomish.analysis.precomputed_plan import SPEC
 from bloomish.analysis.result_cache import cached_message, plan_cache_file
 from bloomish.ir.errors import BloomishError
@@ -24,6 +31,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.cluster_mode import mode_of_peers
 from bloomish.runtime.store.upgrade import saved_note
 from bloomish.targets.program_loading import Target
+from bloomish.targets.roles_and_nodes import Roles
 from bloomish.targets.target_spec import TargetSpec
 
 log = logging.getLogger("bloomish.coordination")
@@ -60,18 +68,47 @@ def load_validated_target(target: Target) -> Target:
 
 
 async def require_answers_or_cluster(
-    file: ClusterFile, name: str, data: Path | None, target: Target
+    file: ClusterFile, name: str, data: Path | None, declared: Roles
 ) -> None:
-    """Raise if a node would begin a new cluster, whose plan has an open choice."""
+    """Raise if a node would begin a new cluster whose plan is open, or is for other nodes."""
     if HAS_WARNED in os.environ or (data and saved_note(data / f"{name}.sqlite", "format")):
         return
     try:
-        require_answers(open_warnings(target), "a new cluster")
+        require_answers(open_warnings(declared.target), "a new cluster")
+        _require_planned_sizes(declared)
     except BloomishError as error:
         if await mode_of_peers(file, name) is None:
             raise BloomishError(
                 f"{error}\nIf the cluster is not new, start {name} after a node that has its data."
             ) from None
+
+
+def _require_planned_sizes(declared: Roles) -> None:
+    """Raise if a role has been planned as one node, and several nodes need another plan."""
+    target = declared.target
+    if target.uncoordinated is None or target.cluster is None:
+        return
+    sizes = {role.name: len(role.nodes) for role in declared.roles}
+    grown = [one for one in target.cluster.deployment.roles if one.size == 1 < sizes[one.name]]
+    if not grown or has_applied_saved_plan(target):
+        return
+    from bloomish.analysis.check_pipeline import as_deployment  # late: slow to import
+
+    source = as_deployment(target.uncoordinated)
+    roles = (replace(one, size=max(one.size, sizes[one.name])) for one in source.deployment.roles)
+    source = replace(source, deployment=replace(source.deployment, roles=tuple(roles)))
+    with suppress(CannotBeCoordinated):
+        real = load_target(target.spec, plain=target_for_cluster(target.spec, source))
+        assert real.cluster is not None
+        is_same = steps_as_data(steps_of(real.cluster)) == steps_as_data(steps_of(target.cluster))
+        if is_same and not any(added_gaps(plan_gaps(target.warnings), plan_gaps(real.warnings))):
+            return
+    written = ", ".join(f"{one.name}={one.program.name} * {sizes[one.name]}" for one in grown)
+    raise BloomishError(
+        f"the program has one node of {' and '.join(one.name for one in grown)}, but the cluster "
+        "file has several, and they need another plan",
+        fix=f"give the program these sizes: `cluster = Cluster({written})`",
+    )
 
 
 def warn_of_gaps(name: str, gaps: Sequence[str]) -> None:
