@@ -31,7 +31,7 @@ def introduction_text(actions: int) -> str:
     """Introduce the cart whose replicas disagree."""
     return "\n".join(
         [
-            _section_title(1, f"A shopping cart on three replicas: {DESTRUCTIVE.target}"),
+            _section_title(1, f"A cart on three replicas, as written: {DESTRUCTIVE.target}"),
             f"{actions:,} recorded actions of a dozen households, replayed on six processes.",
             "Each change replaces the quantity of an item, which never falls below zero.",
             "",
@@ -128,11 +128,7 @@ def _schedule_lines(schedule: TickSchedule) -> list[str]:
 
 def insertion_text(plan: CoordinationPlan) -> str:
     """Say what is inserted, and what it costs."""
-    lines = [
-        _section_title(
-            3, f"The same program, coordinated: bloomish run {COORDINATED.target} --coordinate"
-        )
-    ]
+    lines = [_section_title(3, f"The same program, coordinated: bloomish run {COORDINATED.target}")]
     for inserted in plan.insertions:
         costs = (
             f"{inserted.price.messages:g} messages per action, fewer if actions share a batch; "

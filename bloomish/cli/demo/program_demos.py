@@ -32,13 +32,9 @@ class _ProgramsDemo:
         self.scenes = ProgramsDemoResult()
 
     @asynccontextmanager
-    async def _launch_program(
-        self, name: str, coordinate: bool
-    ) -> AsyncIterator[dict[str, RemoteNode]]:
-        self._say(f"  $ bloomish run bloomish.programs.{name}{' --coordinate' * coordinate}")
-        launching = launch(
-            f"bloomish.programs.{name}", coordinate=coordinate, evaluator=self._evaluator
-        )
+    async def _launch_program(self, name: str) -> AsyncIterator[dict[str, RemoteNode]]:
+        self._say(f"  $ bloomish run bloomish.programs.{name}")
+        launching = launch(f"bloomish.programs.{name}", evaluator=self._evaluator)
         async with launching as cluster, AsyncExitStack() as stack:
             yield {
                 member: await stack.enter_async_context(cluster.connect(member))
@@ -71,7 +67,7 @@ class _ProgramsDemo:
     async def play_lattice_scene(self) -> None:
         self._say("A. A lattice needs no coordination. Three devices fill one cart at once.\n")
         items = ("milk", "tea", "rice")
-        async with self._launch_program("cart:lattice", False) as nodes:
+        async with self._launch_program("cart:lattice") as nodes:
             rows = {
                 f"shopper-{number}": ("ann", number, item, 1) for number, item in enumerate(items)
             }
@@ -90,7 +86,7 @@ class _ProgramsDemo:
         self._say(
             "\nB. Two users claim one name at once. The program has a race, so it gets Paxos.\n"
         )
-        async with self._launch_program("user_names", True) as nodes:
+        async with self._launch_program("user_names") as nodes:
             await _insert_concurrently(
                 nodes, "want", {"client-0": ("root", "ada"), "client-1": ("root", "bo")}
             )
@@ -108,7 +104,7 @@ class _ProgramsDemo:
             "\nC. Alice has 100, and sends 70 to Bob and 70 to Carol at another bank. A debit and"
             "\n   its credit must both happen or neither, so the program gets two-phase commit.\n"
         )
-        async with self._launch_program("bank", True) as nodes:
+        async with self._launch_program("bank") as nodes:
             rows = {
                 f"teller-{number}": (number + 1, "bank-0", "alice", "bank-1", payee, 70)
                 for number, payee in enumerate(("bob", "carol"))

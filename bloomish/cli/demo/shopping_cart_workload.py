@@ -39,13 +39,13 @@ class Cart:
     name: str
     target: str
     must_agree: bool
-    coordinate: bool = False
+    coordinate: bool = True
 
 
-DESTRUCTIVE = Cart("DestructiveCart", f"{MODULE}:destructive", must_agree=False)
-COORDINATED = Cart(
-    "DestructiveCart --coordinate", f"{MODULE}:destructive", must_agree=True, coordinate=True
+DESTRUCTIVE = Cart(
+    "DestructiveCart, as written", f"{MODULE}:destructive", must_agree=False, coordinate=False
 )
+COORDINATED = Cart("DestructiveCart", f"{MODULE}:destructive", must_agree=True)
 LATTICE = Cart("LatticeCart", f"{MODULE}:lattice", must_agree=True)
 
 
