@@ -12,7 +12,7 @@ from bloomish.analysis.coordination.plan import ledger
 
 ORDERS = {ledger.QUEUE: QUEUE, ledger.LOG: LOG, ledger.COMMIT: COMMIT}
 LOSING = (ledger.PLAIN, ledger.LOSSY, ledger.IN_MEMORY, ledger.ONCE_IN_MEMORY)
-PLANNER_FAULT = "report this as a fault of the planner, and test with `bloomish sim --coordinate`"
+PLANNER_FAULT = "report this as a fault of the planner, and test with `bloomish sim`"
 
 
 def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:

@@ -41,5 +41,5 @@ class NotUnderstood(Exception):
 
     def __init__(self, what: str, span: ir.Span) -> None:
         super().__init__(what)
-        fix = "test the plan with `bloomish sim --coordinate`"
+        fix = "test the plan with `bloomish sim`"
         self.need = Need("audit", f"the audit must be able to follow {what}", span, fix)

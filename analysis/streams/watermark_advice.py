@@ -13,13 +13,11 @@ from bloomish.ir.python_references import Externals
 from bloomish.notation.cluster import CompiledCluster
 
 WAITS = (
-    "run it with `--coordinate`: the rule then emits each window once, when the watermarks of all "
+    "run it coordinated: the rule then emits each window once, when the watermarks of all "
     "producers have passed that window"
 )
-IN_ORDER = (
-    "run it with `--coordinate`: the rule then gets its rows one by one, in the order of time"
-)
-CANNOT = "`--coordinate` cannot make the rule wait for its windows"
+IN_ORDER = "run it coordinated: the rule then gets its rows one by one, in the order of time"
+CANNOT = "a plan cannot make the rule wait for its windows"
 
 
 def watermark_advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:

@@ -90,7 +90,7 @@ def coordinate(
     Examples:
         bloomish coordinate programs/cart.py:destructive --plan
         bloomish coordinate programs/cart.py:destructive -o cart_in_order.py
-        bloomish run programs/cart.py:destructive --coordinate --for 5
+        bloomish run programs/cart.py:destructive --for 5
 
     Totals and negations get a seal. Competing writes get a log (Multi-Paxos). Changes that must
     happen at all nodes or at none get two-phase commit. Other rules stay as they are.

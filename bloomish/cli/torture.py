@@ -141,7 +141,7 @@ def torture(
     \b
     Examples:
         bloomish torture programs/register.py
-        bloomish torture programs/register.py
+        bloomish torture programs/register.py --no-coordinate
         bloomish torture programs/multipaxos.py --size replica=5 --size client=2 --runs 20
 
     The history of the clients' operations is then checked for linearizability. A service needs no

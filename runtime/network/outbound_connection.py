@@ -15,7 +15,7 @@ is not silent: see `node/step/busy_signal.py`.
 
 If the queue is longer than 64 MiB, inserts wait.  If the peer shows no sign of life for one second,
 the connection ends, and the inserts go on.  The oldest frames over that limit are then dropped.
-Under `--coordinate`, gossip and other lossy rows do not join a queue of 32 frames for a peer that
+In a coordinated run, gossip and other lossy rows do not join a queue of 32 frames for a peer that
 cannot be reached.
 """
 

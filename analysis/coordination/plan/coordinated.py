@@ -35,7 +35,7 @@ class Coordinated(Displayed):
 
     @property
     def runs(self) -> bool:
-        """Whether `--coordinate` runs the result.
+        """Whether `run` starts the result.
 
         It does if every verdict that is still flagged merely lacks a proof, and has no known race.
         """

@@ -185,7 +185,7 @@ class SourceRequests:
             raise RequestError(
                 "this node cannot store the position of a source",
                 fix="a source needs a node "
-                "without a log. Its program must wait for a watermark and run with `--coordinate`, "
+                "without a log. Its program must be coordinated and wait for a watermark, "
                 "or lead to an output with `sink=True`",
             )
 

@@ -47,7 +47,7 @@ def with_unique_keys(
     else:
         raise BloomishError(
             f"{output.name} has `upsert`, but two results for one key would have no order",
-            fix="give the rows a time with a watermark, and run with `--coordinate`. Derive the "
+            fix="give the rows a time with a watermark, and run coordinated. Derive the "
             "output from a window, or in a rule that reads an input or a channel with that time",
         )
     columns = tuple(replace(column, key=column.name in output.upsert) for column in output.columns)

@@ -48,7 +48,7 @@ def draw_lasting_cuts(seed: int, declared: Roles, start: int) -> FaultSchedule:
     if not cuts:
         raise BloomishError(
             "lasting cuts test a log with three or more replicas, and this cluster has none",
-            fix=f"add `--coordinate` or more replicas, or leave out `{LASTING}`",
+            fix=f"run a coordinated program with more replicas, or leave out `{LASTING}`",
         )
     return tuple(cuts)
 

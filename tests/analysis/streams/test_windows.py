@@ -230,7 +230,7 @@ def test_check_points_to_the_watermark_and_says_why_a_rule_cannot_wait(tmp_path)
         assert not {"seal", "consensus"} & {fix.cost for fix in point.fixes}
         return " ".join(fix.text for fix in point.fixes if fix.cost == "watermark")
 
-    assert "run it with `--coordinate`" in fixes(COUNT)
+    assert "run it coordinated" in fixes(COUNT)
     assert "`t % 10` is not computed from" in fixes(REFUSED["a remainder"][0])
 
 
