@@ -52,5 +52,5 @@ class Client(Writes):
     done(number) <= Writes.written(_, number)
 
 
-# `--coordinate` gives the backups a log, which keeps the primary's order. `--with fifo` needs none.
+# The plan gives the backups a log, which keeps the primary's order. `--with fifo` needs none.
 cluster = Cluster(primary=Primary, backup=Backup * 3, client=Client * 2)

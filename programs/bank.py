@@ -94,6 +94,6 @@ class Teller(Money):
     from_nothing(number) <= short(number) & arrived(number)
 
 
-# Nothing here coordinates. `bloomish check` flags the debit, and `--coordinate` inserts atomic
+# No rule here coordinates. `bloomish check` flags the debit, and the plan inserts atomic
 # commit for both steps.
 cluster = Cluster(bank=Bank * 2, teller=Teller * 2)

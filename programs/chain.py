@@ -66,5 +66,5 @@ class Client(Chain):
     got(number, value) <= Chain.found(_, number, value)
 
 
-# `--coordinate` gives each link a queue, and makes `passed` FIFO.
+# The plan gives each link a queue, and makes `passed` FIFO.
 cluster = Cluster(link=Link * 3, client=Client * 2)

@@ -53,6 +53,6 @@ class Speaker(Talk):
     Talk.say(room, here, number, text) <~ speak(number, text) & rooms(room)
 
 
-# Nothing here coordinates. `bloomish check` flags the rule that appends, and `--coordinate` puts
+# No rule here coordinates. `bloomish check` flags the rule that appends, and the plan puts
 # a log before it.
 cluster = Cluster(room=Room * 3, speaker=Speaker * 2)

@@ -84,6 +84,6 @@ class Storage(Lock):
     )
 
 
-# Nothing here coordinates. `bloomish check` flags the rule that grants the lock, and
-# `--coordinate` puts a log before it.
+# No rule here coordinates. `bloomish check` flags the rule that grants the lock, and
+# the plan puts a log before it.
 cluster = Cluster(replica=Replica * 3, client=Client * 2, storage=Storage)

@@ -52,6 +52,6 @@ class Node(Heap):
     dangling(thing) <= collected(thing) & reached(thing)
 
 
-# Nothing here coordinates. `bloomish check` flags the deletion. `--coordinate` delays it until
+# No rule here coordinates. `bloomish check` flags the deletion. The plan delays it until
 # the users say that there are no more references, and no mark is on its way.
 cluster = Cluster(node=Node * 2)

@@ -77,6 +77,6 @@ class Client(Group):
     split_brain(reign, one, other) <= rulers(reign, one) & rulers(reign, other) & (one < other)
 
 
-# Nothing here coordinates. `bloomish check` flags the promotion, and `--coordinate` puts a log
+# No rule here coordinates. `bloomish check` flags the promotion, and the plan puts a log
 # before it.
 cluster = Cluster(replica=Replica * 3, client=Client)

@@ -64,6 +64,6 @@ class Client(Register):
     torn(number, one, other) <= answers(number, one) & answers(number, other) & (one < other)
 
 
-# Nothing here coordinates. `bloomish check` flags the write, and `--coordinate` puts a log before
+# No rule here coordinates. `bloomish check` flags the write, and the plan puts a log before
 # it.
 cluster = Cluster(replica=Replica * 3, client=Client * 2)

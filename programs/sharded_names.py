@@ -58,5 +58,5 @@ class Client(Names):
     two_owners(name, one, other) <= told(name, one) & told(name, other) & (one < other)
 
 
-# `--coordinate` gives each registry a queue. That costs no message.
+# The plan gives each registry a queue. That costs no message.
 cluster = Cluster(registry=Registry * 3, client=Client * 2)

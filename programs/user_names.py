@@ -55,6 +55,6 @@ class Client(Names):
     two_owners(name, one, other) <= told(name, one) & told(name, other) & (one < other)
 
 
-# Nothing here coordinates. `bloomish check` flags the claim, and `--coordinate` puts a log before
+# No rule here coordinates. `bloomish check` flags the claim, and the plan puts a log before
 # it.
 cluster = Cluster(registry=Registry * 3, client=Client * 2)

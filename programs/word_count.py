@@ -66,5 +66,5 @@ class Reducer(Count):
     total(job, word, sum_(times)) <= counted(_, job, _, word, times)
 
 
-# Nothing here coordinates. `bloomish check` flags the total, and `--coordinate` seals the jobs.
+# No rule here coordinates. `bloomish check` flags the total, and the plan seals the jobs.
 cluster = Cluster(mapper=Mapper * 2, reducer=Reducer * 2)

@@ -12,6 +12,7 @@ import pytest
 from bloomish import check
 from bloomish.cli.main import bloomish, run
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.replica.cluster_mode import with_mode
 from tests.pages import ROOT
 
 
@@ -128,7 +129,7 @@ def test_the_cluster_file_names_the_service(project):
 def test_the_cluster_file_of_a_program_has_all_nodes_and_coordinates_them(program_project):
     file = ClusterFile.read(program_project / "cluster.toml")
     assert sorted(file.nodes) == ["gateway-0", "gateway-1", "replica-0", "replica-1", "replica-2"]
-    assert file.spec.coordinate
+    assert with_mode(file).spec.coordinate
 
 
 def test_a_project_has_the_summary_of_the_manual(project, program_project):

@@ -1,6 +1,6 @@
 """A small distributed file system, with three name nodes and four data nodes.
 
-Names, leases, quotas and the list of each file's chunks are copies, so `--coordinate` gives them
+Names, leases, quotas and the list of each file's chunks are copies, so the plan gives them
 one log.  What a name node has heard from the data nodes is soft state, and stays beside that log.
 Clients ask a gateway about names, and exchange bytes with the data nodes: see `client.py`.
 

@@ -1,7 +1,7 @@
 """Kafka: a log for each key, which clients append to and read from an offset on.
 
 Each message gets the next offset of its key. Two nodes that do this at the same time may give one
-offset to two messages. So `bloomish check` flags `send_ok` and `poll_ok`, and `--coordinate` lets
+offset to two messages. So `bloomish check` flags `send_ok` and `poll_ok`, and the plan lets
 all nodes append in one order.
 
 Clients also commit how far they have read. Of these offsets the greatest counts, so they need no

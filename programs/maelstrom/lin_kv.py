@@ -2,7 +2,7 @@
 
 Every node keeps a copy, and executes every request on it. Two nodes that do this in different
 orders end with different values, and answer clients differently. So `bloomish check` flags all
-answers, and `--coordinate` gives all nodes one order. The store is then linearizable. While the
+answers, and the plan gives all nodes one order. The store is then linearizable. While the
 network is cut, only the side with a majority answers.
 
 Sources: Herlihy, Wing, "Linearizability" (TOPLAS 1990); Schneider, "Implementing Fault-Tolerant

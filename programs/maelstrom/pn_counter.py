@@ -4,8 +4,8 @@ Every node hears of every change, and adds them all up. So all nodes end with th
 
 `bloomish check` flags `read_ok`, and it is right: an answer says nothing about the final value,
 because more changes may come, in either direction. (The answers of `g_counter` are at least a lower
-bound.) Maelstrom accepts that, and checks only the values at the end. So the program runs as it is.
-With `--coordinate`, a read would wait until nobody can add anything any more.
+bound.) Maelstrom accepts that, and checks only the values at the end. So no node needs to wait.
+With a seal, a read would wait until nobody can add anything any more.
 
 Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Replicated Data Types"
 (2011), section 3.1.3.

@@ -1,7 +1,7 @@
 """Transactions that read, overwrite and append to several keys at once.
 
 Every node executes every transaction on its copy of the store. Two nodes that do this in different
-orders end with different stores. So `bloomish check` flags the answers, and `--coordinate` gives
+orders end with different stores. So `bloomish check` flags the answers, and the plan gives
 all nodes one order. Then each transaction happens at one moment between its request and its answer.
 This is called strict serializability.
 

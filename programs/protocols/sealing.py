@@ -1,6 +1,6 @@
 """Sealing: answer a question about all rows of a stream only when all of them have arrived.
 
-`--coordinate` embeds this module for each channel that needs a seal. Rows travel as before, each
+A plan embeds this module for each channel that needs a seal. Rows travel as before, each
 once. A producer keeps what it has sent. When it has no more rows for a partition, it sends a
 *manifest*: how many rows it has sent to that consumer. A partition is complete when the manifests
 of all producers are there, and as many rows as they say. The producers are a fixed roster.

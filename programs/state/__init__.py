@@ -1,7 +1,7 @@
 """State that the instances of a service share: maps, locks, queues, counters and others.
 
 Each structure is a short program of its own. `Map`, `Lock`, `Queue` and `Limiter` need one order
-for their calls, so `--coordinate` sends these calls through one log. The other structures never
+for their calls, so the plan sends these calls through one log. The other structures never
 wait, and work on each side of a network partition.
 
 The structures: `map.py`, `lock.py`, `queue.py`, `limiter.py`, `counter.py`, `set.py`, `latest.py`

@@ -5,7 +5,7 @@ permit `limit` places before it no longer counts. So a request costs the same fo
 with fixed windows, there is no boundary at which twice as many requests get through.
 
 Replicas that hear of two requests in different orders would give the last permit to both. So
-`bloomish check` flags the answers, and `--coordinate` gives all replicas one order.
+`bloomish check` flags the answers, and the plan gives all replicas one order.
 """
 
 from bloomish import (

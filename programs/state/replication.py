@@ -6,7 +6,7 @@
 
 The program gets the tables of the service, and an input for each operation, with `request` first.
 A call is sent to all replicas, and each runs it on its own tables.  So `bloomish check` flags the
-answers, and `--coordinate` gives the calls of all services in the program one log.
+answers, and the plan gives the calls of all services in the program one log.
 
 A service inside a program is cheaper than one that runs alone, but has fewer features:
 
