@@ -10,4 +10,4 @@ def test_the_page_is_up_to_date() -> None:
 def test_the_page_has_methods_with_their_types() -> None:
     page = api_page.page()
     assert "### `RemoteNode`" in page and "- `await insert(collection: str, " in page
-    assert "coordinate: bool = False" in page and "0x" not in page
+    assert "coordinate: bool | None = None" in page and "0x" not in page
