@@ -115,4 +115,4 @@ class MutualExclusion(Claims):
     )
 
 
-cluster = Cluster(server=Server, client=Client * 2).claiming(MutualExclusion)
+cluster = Cluster(server=Server, client=Client * 2).claiming(MutualExclusion).as_written()

@@ -24,7 +24,7 @@ class Shop(Program):
     seen <= kept
 cluster = Cluster(shop=Shop)
 """
-CLUSTER = 'program = "shop.py"\n[nodes]\nshop-0 = "127.0.0.1:1"\n'
+CLUSTER = 'program = "shop.py"\ncoordinate = false\n[nodes]\nshop-0 = "127.0.0.1:1"\n'
 ROW = {"table": "kept", "row": {"n": 1, "item": "thé"}}
 IMPORT = ["data", "import", "shop-0.sqlite", "--cluster", "cluster.toml"]
 

@@ -47,6 +47,5 @@ from bloomish.programs.log.proof.claims import LEFT_OPEN, LogClaims
 from bloomish.programs.log.proof.replica import RecordingReplica
 from bloomish.programs.log.proof.sessions import RecordingSessions
 
-cluster = Cluster(replica=RecordingReplica * 3, deliverer=RecordingSessions * 3).claiming(
-    LogClaims, left_open=LEFT_OPEN
-)
+cluster = Cluster(replica=RecordingReplica * 3, deliverer=RecordingSessions * 3).as_written()
+cluster = cluster.claiming(LogClaims, left_open=LEFT_OPEN)

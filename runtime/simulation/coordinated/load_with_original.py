@@ -14,6 +14,7 @@ from bloomish.analysis.load_with_coordination import (
     load_target,
     verdicts_of,
 )
+from bloomish.ir.errors import BloomishError
 from bloomish.ir.whole_channels import whole_channels
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
@@ -24,11 +25,23 @@ from bloomish.runtime.simulation.coordinated.original_program import (
     PromisedVerdict,
 )
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
-from bloomish.targets.program_loading import load
+from bloomish.targets.program_loading import Target, load
 from bloomish.targets.target_spec import TargetSpec
 
 if TYPE_CHECKING:
     from bloomish.analysis.check_pipeline import Checkable
+
+
+def simulated_mode(plain: Target, spec: TargetSpec) -> TargetSpec:
+    """Return the spec of a simulation.  Raise BloomishError if claims would go untested."""
+    found = plain.with_default_mode(spec)
+    if found != spec and plain.cluster is not None and plain.cluster.claims is not None:
+        raise BloomishError(
+            f"{spec.text} has claims, which only a run as written can test",
+            fix="add `--no-coordinate` (`coordinate=False`) to test them, or `--coordinate` to "
+            "test the plan without them. For a protocol, write `Cluster(...).as_written()`",
+        )
+    return found
 
 
 def load_with_original(
@@ -39,7 +52,7 @@ def load_with_original(
     For `nodes` and `several`, see `cluster_of_target`.
     """
     plain = load(spec.text)
-    spec = plain.with_default_mode(spec)
+    spec = simulated_mode(plain, spec)
     if not spec.coordinate or any(compiled.program.service for compiled in plain.programs):
         return cluster_of_target(load_target(spec, plain=plain), nodes, several)
     if plain.cluster is None and (size := len(cluster_of_target(plain, nodes, several).nodes)) > 1:

@@ -49,6 +49,7 @@ from bloomish.runtime.inspect.why.row_patterns import WorkBudget
 from bloomish.runtime.simulation.coordinated.load_with_original import (
     coordinate_with_original,
     load_with_original,
+    simulated_mode,
 )
 from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
 from bloomish.runtime.simulation.random.delta_debugging import shrink_failing_input
@@ -423,6 +424,6 @@ def cluster_for_test(
         plain = cluster_target(name, name, target)
     else:
         plain = Target(spec, (compiled(target),))
-    if (spec := plain.with_default_mode(spec)).coordinate:
+    if (spec := simulated_mode(plain, spec)).coordinate:
         return coordinate_with_original(target, spec)
     return cluster_of_target(replace(plain, spec=spec))

@@ -194,3 +194,12 @@ def test_a_plan_for_one_node_does_not_run_on_three(tmp_path):
         pytest.raises(BloomishError, match=r"Cluster\(names=Names \* 3\)"),
     ):
         site.start("names-0")
+
+
+def test_sim_leaves_out_no_claim_unasked(tmp_path, capsys):
+    text = "from bloomish.programs import lock_server as l\nfrom bloomish import Cluster\n"
+    text += "cluster = Cluster(server=l.Server, client=l.Client * 2).claiming(l.MutualExclusion)"
+    (file := tmp_path / "claimed.py").write_text(text)
+    assert run(["sim", str(file), "--seeds", "1"]) == 2
+    assert "has claims" in capsys.readouterr().err
+    assert run(["sim", "bloomish.programs.lock_server", "--seeds", "3"]) == 0

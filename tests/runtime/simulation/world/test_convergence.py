@@ -88,13 +88,13 @@ def test_a_row_that_is_sent_once_can_be_lost(
 def test_the_simulator_compares_replicas_at_rest(
     capsys: pytest.CaptureFixture[str], name: str, status: int
 ) -> None:
-    report = reported(capsys, "sim", "--no-coordinate", name, "--seeds", "10")
+    report = reported(capsys, "sim", name, "--no-coordinate", "--seeds", "10")
     assert report["status"] == status
     assert ("replicas differ: gone" in str(report["violations"])) == bool(status)
 
 
 def test_one_node_agrees_with_nobody(capsys: pytest.CaptureFixture[str]) -> None:
-    report = reported(capsys, "sim", "--no-coordinate", "alone", "--seeds", "2")
+    report = reported(capsys, "sim", "alone", "--no-coordinate", "--seeds", "2")
     assert report["status"] == 3
     untested = report["untested"]
     assert [one["property"] for one in untested] == [  # type: ignore[attr-defined]
