@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache
+from itertools import filterfalse
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -24,7 +25,14 @@ from bloomish.analysis.coordination.plan.saved_plan import (
 )
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.earlier_releases.plan_choices import has_early_seals
-from bloomish.analysis.plan_gaps import BROKEN_GUARANTEE, NOT_PROVED, OPEN_NEED, QUESTION
+from bloomish.analysis.plan_gaps import (
+    BROKEN_GUARANTEE,
+    NOT_PROVED,
+    OPEN_NEED,
+    QUESTION,
+    is_missing_proof,
+    plan_gaps,
+)
 from bloomish.analysis.precomputed_plan import SPEC, shipped_plan
 from bloomish.analysis.result_cache import cached_json, cached_plan, plan_cache_file, program_key
 from bloomish.ir.errors import BloomishError, Message
@@ -163,10 +171,17 @@ def has_applied_saved_plan(target: Target) -> bool:
     return not is_planned_again and read_saved_plan(target.as_written(), target.spec) is not None
 
 
-def open_warnings(target: Target) -> tuple[str, ...]:
-    """Return the warnings about a plan, unless its plan file has answered the questions."""
-    is_planned = target.warnings and target.uncoordinated
-    return () if is_planned and has_applied_saved_plan(target) else target.warnings
+def require_complete_plan(target: Target, needer: str) -> None:
+    """Raise BloomishError if a plan has a gap that neither a plan file nor its author accepts."""
+    gaps = plan_gaps(target.warnings)
+    if gaps and target.as_written().accepts_missing_proofs:
+        gaps = tuple(filterfalse(is_missing_proof, gaps))
+    if not gaps or has_applied_saved_plan(target):
+        return
+    fix = f"`bloomish coordinate --plan {shlex.quote(target.spec.text)}` shows the whole plan"
+    if any(map(is_missing_proof, gaps)):
+        fix = 'test it with `sim`, and then write `Cluster(...).without_proof("the reason")`'
+    raise BloomishError("\n".join((f"{needer} needs a complete plan", *gaps)), fix=fix)
 
 
 def plan_to_save(source: CompiledCluster, found: Coordinated, spec: TargetSpec) -> SavedPlan:

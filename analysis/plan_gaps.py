@@ -1,4 +1,4 @@
-"""The gaps of a plan: what gives it the status 1, although nodes start with it.
+"""The gaps of a plan: what gives it the status 1.  Only a cluster that exists starts with them.
 
 A gap is an open need, a broken guarantee, a question, or a missing proof.  Gaps are read from the
 warnings of a loaded target, because the cache and plan files have only these.
@@ -8,12 +8,10 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
-from bloomish.ir.errors import BloomishError
-
 OPEN_NEED = "open need: "
 BROKEN_GUARANTEE = "broken guarantee: "
 QUESTION = "question: "
-CHOOSE_ONE = "choose one, in class "
+NOT_FOLLOWED = "the audit must be able to follow "
 NOT_PROVED = "even with `--coordinate`, these are not proved: "
 HAS_WARNED = "BLOOMISH_HAS_WARNED"
 """The variable by which `run` and `launch` tell their nodes that they have shown the gaps."""
@@ -38,10 +36,9 @@ def asks_for(warnings: Iterable[str], kind: str) -> bool:
     )
 
 
-def require_answers(warnings: Iterable[str], needer: str) -> None:
-    """Raise if a plan follows an answer about the program's meaning that no author has given."""
-    if questions := [gap for gap in plan_gaps(warnings) if CHOOSE_ONE in gap]:
-        raise BloomishError("\n".join((f"{needer} needs your answers first", *questions)))
+def is_missing_proof(gap: str) -> bool:
+    """Return whether a gap knows no fault: the prover or the audit has only given up."""
+    return gap.startswith("not proved: ") or (gap.startswith(OPEN_NEED) and NOT_FOLLOWED in gap)
 
 
 def added_gaps(old: Iterable[str], new: Iterable[str]) -> Iterator[str]:

@@ -206,7 +206,7 @@ def _unproved_lines(coordinated: Coordinated) -> Iterator[str]:
     for gap in coordinated.not_proved:
         yield from _wrap_text(f"{gap.collection}: {plan.rule_locations.rewrite(gap.why)}")
     if plan.not_proved:
-        yield "`run` runs these with a warning. Test them with `sim`."
+        yield "Test these with `sim`. To start them, write `Cluster(...).without_proof(reason)`."
 
 
 def _proposal_lines(coordinated: Coordinated, proposals: Sequence[Proposal]) -> Iterator[str]:

@@ -74,7 +74,7 @@ class Cluster(Displayed):
             )
         self.roles = {name: self._validate_role(name, program) for name, program in roles.items()}
         self.claims: CompiledClaims | None = None
-        self.runs_as_written = False
+        self.runs_as_written = self.accepts_missing_proofs = False
         self._check_rosters()
         self._check_channels()
         for role in self.roles.values():
@@ -106,6 +106,20 @@ class Cluster(Displayed):
         written = copy.copy(self)
         written.runs_as_written = True
         return written
+
+    def without_proof(self, reason: str) -> Cluster:
+        """Return this cluster with your consent to start it although a proof is missing.
+
+        That covers a result that is `not proved`, and a rule that the audit cannot follow.  It
+        covers no question, and no fault that is known.  `reason` is for the reader.
+        """
+        if not isinstance(reason, str) or not reason.strip():
+            fail(
+                "NET05", "`without_proof` needs a reason", 'write `without_proof("tested by sim")`'
+            )
+        accepted = copy.copy(self)
+        accepted.accepts_missing_proofs = True
+        return accepted
 
     def compile(self, name: str = "cluster") -> CompiledCluster:
         """Return the deployment as data."""

@@ -44,6 +44,7 @@ class Target:
     """The target as it was written, if this one has been coordinated."""
     runs_as_written: bool = field(default=False, compare=False)
     """Whether the source states that mode, or has a notation that cannot answer a plan."""
+    accepts_missing_proofs: bool = field(default=False, compare=False)
 
     def with_default_mode(self, spec: TargetSpec) -> TargetSpec:
         """Return the spec for a new cluster.  It is coordinated unless somebody asks for less.
@@ -222,7 +223,11 @@ def cluster_target(target: str, name: str, cluster: Cluster) -> Target:
     programs = {id(role.program): compiled(role.program) for role in cluster.roles.values()}
     diagnostics = warnings_by_program(role.program for role in cluster.roles.values())
     found = Target(TargetSpec(target), tuple(programs.values()), compiled_cluster, (), diagnostics)
-    return replace(found, runs_as_written=cluster.runs_as_written)
+    return replace(
+        found,
+        runs_as_written=cluster.runs_as_written,
+        accepts_missing_proofs=cluster.accepts_missing_proofs,
+    )
 
 
 def _top_level_programs(programs: dict[str, Any]) -> list[Any]:

@@ -1,6 +1,6 @@
 """Keeps a node from starting with a plan that `bloomish coordinate` refuses after trying it.
 
-A new cluster does not start while its plan has an open choice.  With other gaps, a node warns.
+A new cluster does not start while its plan has a gap.  A node of a cluster that exists only warns.
 """
 
 import logging
@@ -19,11 +19,11 @@ from bloomish.analysis.load_with_coordination import (
     cannot_coordinate_error,
     has_applied_saved_plan,
     load_target,
-    open_warnings,
     refusals_text,
+    require_complete_plan,
     take_planner_report,
 )
-from bloomish.analysis.plan_gaps import HAS_WARNED, added_gaps, plan_gaps, require_answers
+from bloomish.analysis.plan_gaps import HAS_WARNED, added_gaps, plan_gaps
 from bloomish.analysis.precomputed_plan import SPEC
 from bloomish.analysis.result_cache import cached_message, plan_cache_file
 from bloomish.ir.errors import BloomishError
@@ -67,14 +67,14 @@ def load_validated_target(target: Target) -> Target:
     return target
 
 
-async def require_answers_or_cluster(
+async def require_plan_or_cluster(
     file: ClusterFile, name: str, data: Path | None, declared: Roles
 ) -> None:
-    """Raise if a node would begin a new cluster whose plan is open, or is for other nodes."""
+    """Raise if a node would begin a new cluster whose plan has a gap, or is for other nodes."""
     if HAS_WARNED in os.environ or (data and saved_note(data / f"{name}.sqlite", "format")):
         return
     try:
-        require_answers(open_warnings(declared.target), "a new cluster")
+        require_complete_plan(declared.target, "a new cluster")
         _require_planned_sizes(declared)
     except BloomishError as error:
         if await mode_of_peers(file, name) is None:

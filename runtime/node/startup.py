@@ -65,7 +65,7 @@ from bloomish.runtime.node.group.storage_program import (
     machine_independent_version_name,
 )
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.plan_validation import require_answers_or_cluster, warn_of_gaps
+from bloomish.runtime.node.plan_validation import require_plan_or_cluster, warn_of_gaps
 from bloomish.runtime.node.recovery.node_recovery import RecoveryRules
 from bloomish.runtime.node.replica.adopted_plan import adopt_choices
 from bloomish.runtime.node.replica.backup_log_buffer import LogTail
@@ -580,7 +580,7 @@ async def run_until_stopped(
     # Load the program only once, because somebody may replace its files while the node runs.
     declared, newest = program or load_node_program(file, name, options.data)
     if not options.has_cluster_plan:
-        await require_answers_or_cluster(file, name, options.data, declared)
+        await require_plan_or_cluster(file, name, options.data, declared)
         warn_of_gaps(name, newest.gaps or ())
         for line in mechanism_lines([(newest.hosted or newest).program]):
             logging.getLogger("bloomish.coordination").info("%s", line)

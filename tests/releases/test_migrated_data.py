@@ -82,7 +82,7 @@ def test_a_queue_that_a_new_cluster_lacks_is_gone(tmp_path):
 def test_deciders_get_their_log_while_their_timers_stand_still(tmp_path):
     with plans.own_timers.site(tmp_path) as site:
         status, said = try_migration(site)
-        assert status == 2 and "needs your answers first" in said
+        assert status == 2 and "needs a complete plan" in said
         lines = 'assume("copies", chosen, workers); assume("lossy", Wire.assigned)'
         answered = plans.OWNERS.replace("# a line", lines)
         site.program.write_text(

@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from typing import Literal as OneOf
 
 from bloomish import ir
-from bloomish.analysis.plan_gaps import CHOOSE_ONE
 from bloomish.ir.errors import location_text
 
 Topic = OneOf["channel", "arrival", "vote", "table"]
@@ -134,7 +133,7 @@ class Question:
     ) -> Question:
         """Return a question whose lines go into the `program` of a role."""
         lines = tuple(answer.line for answer in answers if answer.line.startswith("assume("))
-        return cls(kind, text, span, f"{CHOOSE_ONE}{program.name}:", lines, role, answers)
+        return cls(kind, text, span, f"choose one, in class {program.name}:", lines, role, answers)
 
     def __str__(self) -> str:
         place = location_text(self.span)

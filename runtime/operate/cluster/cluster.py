@@ -26,9 +26,8 @@ from bloomish.analysis.load_with_coordination import (
     CannotBeCoordinated,
     load_target,
     missing_coordination_warning,
-    open_warnings,
+    require_complete_plan,
 )
-from bloomish.analysis.plan_gaps import require_answers
 from bloomish.output_files import PRIVATE, replace_file, resolve_links
 from bloomish.programs.log.interface import ADD, DISK
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
@@ -154,7 +153,7 @@ class RunningCluster:
             require_generated_cluster_file(self._settings.cluster_file)
         names = self.roles.process_names
         if not (self.data and any(_has_store(self.data, name) for name in names)):
-            require_answers(open_warnings(self.roles.target), "a new cluster")
+            require_complete_plan(self.roles.target, "a new cluster")
         self._start_trace()
         self._make_temporary_folder()
         data = self.data

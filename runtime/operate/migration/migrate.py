@@ -9,8 +9,7 @@ from pathlib import Path
 from secrets import token_hex
 from tempfile import TemporaryDirectory
 
-from bloomish.analysis.load_with_coordination import load_target
-from bloomish.analysis.plan_gaps import require_answers
+from bloomish.analysis.load_with_coordination import load_target, require_complete_plan
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.storage_program import hosted_version, require_replicable
@@ -61,7 +60,7 @@ class Migration:
         if (root := self._root).exists():
             raise BloomishError(f"{root} exists already", fix="name a new folder with `--to`")
         target = load_validated_target(load_target(self.file.spec))
-        require_answers(target.warnings, "a migration")
+        require_complete_plan(target, "a migration")
         declared = target_roles(target, tuple(self.file.nodes))
         written = target_roles(target.as_written(), tuple(self.file.nodes))
         self._require_possible(written)

@@ -8,7 +8,7 @@ from contextlib import closing
 from pathlib import Path
 
 from bloomish import ir
-from bloomish.analysis.plan_gaps import require_answers
+from bloomish.analysis.load_with_coordination import require_complete_plan
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.inserted_mechanisms import (
@@ -33,8 +33,8 @@ from bloomish.runtime.store.window_compatibility import has_same_windows
 def migrate_in_place(file: ClusterFile, data: Path, name: str, dry_run: bool) -> Path:
     """Let the next start of a node take the plan of a new cluster.  Return its store."""
     store = folder_of(data, name) / f"{name}.sqlite"
-    newest = load_node_program(file, name)[1]
-    require_answers(newest.gaps or (), "a migration")
+    declared, newest = load_node_program(file, name)
+    require_complete_plan(declared.target, "a migration")
     try:
         record, saved = recorded_plan(store), saved_program(store)
         if record is None or saved is None:

@@ -119,6 +119,24 @@ cluster = Cluster(node=Board * 3)
 
 
 @pytest.mark.slow
+def test_a_missing_proof_starts_no_cluster_until_a_line_accepts_it(tmp_path, capfd):
+    (target := tmp_path / "tied.py").write_text(TIED)
+    assert run(["run", str(target), "--for", "0"]) == 2
+    assert "not proved: top\n" in (said := capfd.readouterr().err) and "without_proof(" in said
+    target.write_text(TIED.replace("* 3)", '* 3).without_proof("ties do not matter")'))
+    assert run(["run", str(target), "--for", "0"]) == 0
+    assert "3 nodes ready" in capfd.readouterr().err
+
+
+@pytest.mark.slow
+def test_the_line_accepts_no_open_need(tmp_path, capfd):
+    path = tmp_path / "final.py"
+    path.write_text(PROGRAM.format(FINAL) + '\ncluster = cluster.without_proof("a trial")\n')
+    assert run(["run", str(path), "--with", "paxos", "--for", "0"]) == 2
+    assert "open need" in (said := capfd.readouterr().err) and "not proved" not in said
+
+
+@pytest.mark.slow
 def test_a_plan_names_only_collections_of_the_user_as_not_proved(tmp_path, capsys):
     (target := tmp_path / "tied.py").write_text(TIED)
     assert run(["coordinate", f"{target}:cluster", "--plan"]) == 1

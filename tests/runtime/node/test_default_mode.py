@@ -181,7 +181,7 @@ def test_nodes_in_different_modes_say_so(tmp_path):
 def test_a_node_begins_no_cluster_with_an_open_choice(tmp_path):
     file = written(tmp_path, "undecided", UNDECIDED)
     with site_of(tmp_path, file, *REPLICAS, settings=UNSTATED, begins=False) as site:
-        with pytest.raises(BloomishError, match=r'(?s)needs your answers.*assume\("copies"'):
+        with pytest.raises(BloomishError, match=r'(?s)needs a complete plan.*assume\("copies"'):
             site.start("replica-0")
         assert not [*tmp_path.glob("*/*.sqlite")]
 
