@@ -109,6 +109,19 @@ def is_same_rejection(row: RejectedRow, entry: Sequence[object]) -> bool:
     return is_alike and str(reason).endswith(row.reason)
 
 
+class RowLimit(NamedTuple):
+    """How large the rows may be that a tick adds to a table, or sends on a channel."""
+
+    name: str
+    """The name of the table, or the wire name of the channel."""
+    is_table: bool
+    inputs: Sequence[str]
+    """The limit holds only for a tick in which one of these has a row, which can take the blame."""
+    size: int
+    """The bytes of a row's values in a message."""
+    message: str
+
+
 class TickFailed(Exception):
     """A tick could not be taken.  The node's state and its arrived rows are unchanged.
 
@@ -314,6 +327,9 @@ class Evaluator(Protocol):
         With `increases`, a tick sends only what a lattice value adds to the row that it replaces.
         That holds for the channels on which no rule sends events.
         """
+
+    def limit_rows(self, limits: Sequence[RowLimit]) -> None:
+        """From now on, let a tick fail if it exceeds one of these limits."""
 
     def resend(self) -> int:
         """Queue all standing sends again that need repetitions.  Return how many rows they are.

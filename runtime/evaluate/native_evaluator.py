@@ -75,6 +75,7 @@ from bloomish.runtime.evaluate.evaluator import (
     Arrival,
     Received,
     Row,
+    RowLimit,
     RowRefused,
     Series,
     SkippedMatchFailures,
@@ -178,6 +179,7 @@ class NativeEvaluator:
     resend_stood: Callable[..., tuple[int, int]]
     next_resend: Callable[[], float | None]
     set_absorbed: Callable[[str, Set[str], bool], None]
+    limit_rows: Callable[[Sequence[RowLimit]], None]
     keep_to_itself: Callable[[], None]
     keep_only: Callable[[Set[str]], None]
     save_memory: Callable[[int, bool], None]
@@ -233,7 +235,7 @@ class NativeEvaluator:
             "set_arrivals", "frames", "sends", "resend", "resend_stood", "keep_to_itself",
             "hide", "contents", "count", "fingerprint", "snapshot", "take_questions",
             "keep_only", "save_memory", "index_in_advance", "unbuilt_indexes",
-            "set_absorbed", "resend_absorbed", "next_resend",
+            "set_absorbed", "resend_absorbed", "next_resend", "limit_rows",
         ):  # fmt: skip
             setattr(self, method, getattr(self.engine, method))
         self.engine.wake_after(waking)

@@ -34,8 +34,10 @@ mod values {
     pub mod interner_translation;
     pub mod lattice;
     pub mod lattice_increase;
+    pub mod layered_sets;
     pub mod long_value_references;
     pub mod operators;
+    pub mod or_set;
     pub mod python_conversion;
     pub mod row_parts;
     pub mod scalar;
@@ -113,6 +115,7 @@ mod maintenance {
     pub mod match_updates;
     pub mod plan_prefetch;
     pub mod repetitions;
+    pub mod row_limits;
     pub mod snapshot;
     pub mod standing_sends;
     pub mod state;

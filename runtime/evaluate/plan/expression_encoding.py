@@ -196,11 +196,13 @@ class EngineExpressionCompiler:
         expressions = self._callbacks.expressions
         lattice = expressions.expression_lattice(method.receiver, self._types)
         is_normal = method.receiver in self._stored or (
-            isinstance(method.receiver, ir.Method) and method.receiver.name == "at"
+            isinstance(method.receiver, ir.Method)
+            and method.receiver.name in ("at", "adds", "removes")
         )
         if lattice is None or not is_normal:
             return None
         parts = map(self, (method.receiver, *method.args))
+        given = tuple(expressions.expression_type(arg, self._types) for arg in method.args)
         match lattice, method.name:
             case ir.Lattice("SetUnion" | "MapUnion"), "size":
                 return ("size", *parts)
@@ -213,8 +215,27 @@ class EngineExpressionCompiler:
             case ir.Lattice("MapUnion"), "contains_key":
                 return ("contains", *parts)
             case ir.Lattice("SetUnion", (element,)), "contains" if has_exact_equality(element):
-                if expressions.expression_type(method.args[0], self._types) == element:
+                if given == (element,):
                     return ("contains", *parts)
+            case ir.Lattice("SetUnion", (element,)), "add" if has_exact_equality(element):
+                if given == (element,):
+                    data = type_data(self._callbacks.values, lattice)
+                    return ("merge", data, next(parts), ("set", [*parts]))
+            case ir.Lattice("ORSet", elements), "contains" | "tags" if given == elements:
+                return (f"or_{method.name}", *parts)
+            case ir.Lattice("ORSet"), "elements" | "size":
+                return (f"or_{method.name}", *parts)
+            case ir.Lattice("ORSet"), "adds" | "removes":
+                number = self._callbacks.register_type_error(self._rule, method.name, lattice)
+                place = int(method.name == "removes")
+                return (
+                    "field",
+                    place,
+                    type_data(self._callbacks.values, ANY),
+                    number,
+                    False,
+                    *parts,
+                )
         return None
 
     def _compile_merge(self, expr: ir.Binary, left: ir.Expr, right: ir.Expr) -> Data:

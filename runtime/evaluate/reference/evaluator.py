@@ -44,6 +44,7 @@ from bloomish.runtime.evaluate.evaluator import (
     Arrival,
     Received,
     Row,
+    RowLimit,
     RowRefused,
     Series,
     SkippedMatchFailures,
@@ -128,6 +129,7 @@ class ReferenceEvaluator:
         self.node = node
         self.program = program
         self._budget = service_call_budget(program)
+        self._row_limits: Sequence[RowLimit] = ()
         self.stopwatch = CallWatchdog()
         self.left_out = SkippedMatchFailures()
         self._overdue: dict[object, TickFailed] = {}
@@ -348,6 +350,9 @@ class ReferenceEvaluator:
     def set_absorbed(self, peer: str, wires: Set[str], increases: bool) -> None:
         self._repetitions.set_absorbed(peer, wires, increases)
 
+    def limit_rows(self, limits: Sequence[RowLimit]) -> None:
+        self._row_limits = limits
+
     def resend(self) -> int:
         return self._send(filterfalse(self._repetitions.is_absorbed, self._standing_sends()))
 
@@ -513,6 +518,7 @@ class TickRun:
         tables = self._tables_after_tick()
         staged = self._staged_rows()
         standing, sends = self._compute_sends()
+        self._check_row_sizes(tables, sends)
         events, views = self._output_rows()
         history = dict(before.history)
         for name, at in self._node._remembered:
@@ -551,6 +557,17 @@ class TickRun:
             contents=self._db,
         )
         return state, tick, sends
+
+    def _check_row_sizes(self, tables: Mapping[str, Relation], sends: Sequence[Send]) -> None:
+        for name, is_table, inputs, size, message in self._node._row_limits:
+            if not any(collection in inputs for collection, _ in self._arrivals):
+                continue
+            if is_table:
+                rows = removed_and_added_rows(tables[name], self._before.tables[name])[1]
+            else:
+                rows = [row for channel, row in sends if channel == self._node._wires[name]]
+            if any(sum(len(pack_value(value)) for value in row) > size for row in rows):
+                raise TickFailed("an arrival", (), message)
 
     # --------------------------------------------------- 1. rows at the start
 

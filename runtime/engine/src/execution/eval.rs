@@ -141,6 +141,10 @@ impl Expr {
                 let (whole, part) = (whole.eval(regs, env)?, part.eval(regs, env)?);
                 Ok(bool_word(lattice::contains(env.interner, whole, part)))
             }
+            Expr::OrSet(method, or_set, element) => {
+                let (or_set, element) = (or_set.eval(regs, env)?, element.eval(regs, env)?);
+                env.check_depth(|all| method.apply(all, or_set, element))
+            }
             Expr::At(map, key, bottom) => {
                 let (map, key) = (map.eval(regs, env)?, key.eval(regs, env)?);
                 lattice::value_at(env.interner, map, key).map_or_else(|| bottom.eval(regs, env), Ok)

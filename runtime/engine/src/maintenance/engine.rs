@@ -11,6 +11,7 @@ use crate::execution::limits::CallMemory;
 use crate::execution::tick_environment::{Env, Externals, OverdueCall};
 use crate::maintenance::large_relations::LargeRelations;
 use crate::maintenance::repetitions::Repetitions;
+use crate::maintenance::row_limits::{RowLimit, check_row_sizes};
 use crate::maintenance::state::{Change, NextTick, Outcome, Snapshot, recycle};
 use crate::maintenance::strata::{CHUNK, Fixpoint};
 use crate::maintenance::tick::TableSizeMark;
@@ -100,6 +101,7 @@ pub struct Engine {
     pub selections: Vec<Weak<OwnWords>>,
     /// Set if the next call of `sweep` must free all values that nothing refers to.
     pub must_sweep: bool,
+    pub row_limits: Vec<RowLimit>,
     /// The interner's `created_bytes` when the last attempt at a tick began.
     created_before: usize,
     /// Set if the indexes of large relations are built in advance.
@@ -270,6 +272,7 @@ impl Engine {
             snapshots: Vec::new(),
             selections: Vec::new(),
             must_sweep: false,
+            row_limits: Vec::new(),
             created_before: 0,
             large: None,
             uncut: None,
@@ -599,7 +602,15 @@ impl Engine {
             run.run(&self.contested, &self.hidden, next, &mut outcome).map(|()| marks)
         });
         self.round = run.round;
-        result.map(|marks| (outcome, marks))
+        let marks = result?;
+        check_row_sizes(
+            &self.row_limits,
+            &mut self.interner,
+            &self.relations,
+            &self.next,
+            arrivals,
+        )?;
+        Ok((outcome, marks))
     }
 
     /// Return a lattice value from outside in the normal form that its column holds.

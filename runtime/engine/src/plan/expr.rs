@@ -2,6 +2,7 @@
 
 use crate::values::lattice::{Lattice, Type};
 use crate::values::operators::{Arith, Compare};
+use crate::values::or_set::OrSetMethod;
 use crate::values::word::Word;
 
 #[derive(Clone, Debug)]
@@ -28,6 +29,8 @@ pub enum Expr {
     Size(Box<Expr>),
     /// Whether a set has an element, or a map has a key.
     Contains(Box<Expr>, Box<Expr>),
+    /// A method of an ORSet, the ORSet, and an element.
+    OrSet(OrSetMethod, Box<Expr>, Box<Expr>),
     /// The value of a map for a key, or else the third expression.
     At(Box<Expr>, Box<Expr>, Box<Expr>),
     /// The commands of a log, arranged in rounds. The flag keeps each sender's order.
@@ -79,6 +82,7 @@ impl Expr {
                 vec![a, b]
             }
             Expr::Arith(_, a, b) | Expr::Compare(_, a, b) | Expr::Merge(_, a, b) => vec![a, b],
+            Expr::OrSet(_, a, b) => vec![a, b],
             Expr::At(a, b, c) | Expr::When(a, b, c) => vec![a, b, c],
             Expr::Call(_, all) | Expr::Tuple(all) | Expr::Set(all) => all.iter().collect(),
             Expr::Map(pairs) => pairs.iter().flat_map(|(key, value)| [key, value]).collect(),

@@ -11,8 +11,9 @@ use crate::plan::steps::{
 use crate::values::interner::Interner;
 use crate::values::lattice::{Lattice, Type};
 use crate::values::operators::{Arith, Compare};
+use crate::values::or_set::OrSetMethod;
 use crate::values::python_conversion::from_python;
-use crate::values::word::Word;
+use crate::values::word::{NONE, Word};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
@@ -104,6 +105,7 @@ fn read_expr(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Expr> {
     let exprs = |place: usize, interner: &mut Interner| -> PyResult<Vec<Expr>> {
         list(&items[place])?.iter().map(|item| read_expr(item, interner)).collect()
     };
+    let none = || Box::new(Expr::Const(NONE));
     Ok(match tag.as_str() {
         "reg" => Expr::Reg(items[0].extract()?),
         "const" => Expr::Const(constant(&items[0], interner)?),
@@ -128,6 +130,10 @@ fn read_expr(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Expr> {
         "end_of_vote_page" => Expr::Packed(Packing::NextPage, sub(0, interner)?),
         "size" => Expr::Size(sub(0, interner)?),
         "contains" => Expr::Contains(sub(0, interner)?, sub(1, interner)?),
+        "or_contains" => Expr::OrSet(OrSetMethod::Contains, sub(0, interner)?, sub(1, interner)?),
+        "or_tags" => Expr::OrSet(OrSetMethod::Tags, sub(0, interner)?, sub(1, interner)?),
+        "or_elements" => Expr::OrSet(OrSetMethod::Elements, sub(0, interner)?, none()),
+        "or_size" => Expr::OrSet(OrSetMethod::Size, sub(0, interner)?, none()),
         "at" => Expr::At(sub(0, interner)?, sub(1, interner)?, sub(2, interner)?),
         "when" => Expr::When(sub(0, interner)?, sub(1, interner)?, sub(2, interner)?),
         "here" => Expr::Here,

@@ -9,6 +9,7 @@ use crate::execution::limits::{Limits, unbuilt_indexes};
 use crate::execution::tick_environment::Externals;
 use crate::maintenance::engine::{Engine, TickSeries, failure_sources};
 use crate::maintenance::large_relations::LargeRelations;
+use crate::maintenance::row_limits::RowLimit;
 use crate::maintenance::state::{Outcome, OutputRows, Snapshot, recycle};
 use crate::maintenance::state_transfer::{CellsToRestore, HiddenRowLayout, OldEngineRows};
 use crate::node::frames::{Destination, USUAL, take_frame};
@@ -707,6 +708,11 @@ impl Node {
         Ok(())
     }
 
+    fn limit_rows(&mut self, limits: Vec<(String, bool, Vec<String>, usize, String)>) {
+        let known = limits.into_iter().filter_map(|limit| RowLimit::new(&self.engine.plan, limit));
+        self.engine.row_limits = known.collect();
+    }
+
     fn resend_absorbed(&mut self, peer: &str) -> usize {
         let peer = self.engine.interner.str(peer);
         self.engine.resend(Some(peer))
@@ -966,6 +972,6 @@ impl Node {
     /// Return the size of all values that were ever interned, in small values, for tests.
     #[getter]
     fn created(&self) -> usize {
-        self.engine.interner.created
+        self.engine.interner.created()
     }
 }

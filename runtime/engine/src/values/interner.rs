@@ -12,7 +12,11 @@
 //! tuple among its items. Each tuple has a link to its first wrapper, and that wrapper is not in
 //! the hash table. If a tuple has no link yet, then any tuple that wraps it is new, and needs no
 //! search.
+//!
+//! A large set that has grown is stored in *layers*, which it shares with its earlier versions:
+//! see `layered_sets.rs`.
 
+use crate::values::layered_sets::{self, LARGE, SetFacts};
 use crate::values::scalar::Scalar;
 use crate::values::word::{
     FALSE, FLOAT, INT, Mixer, OBJ, SCALAR, SHORT, TAG, TRUE, Text, Value, Word, as_utf8,
@@ -22,7 +26,8 @@ use crate::values::word::{
 use hashbrown::{HashMap, HashTable};
 use std::cmp::Ordering;
 use std::hint::black_box;
-use std::sync::atomic::{self, AtomicU64};
+use std::sync::OnceLock;
+use std::sync::atomic::{self, AtomicU64, AtomicUsize};
 
 #[derive(Clone, Debug, PartialEq)]
 enum Obj {
@@ -38,7 +43,29 @@ enum Obj {
     Pair([Word; 2], Nesting, u32),
     /// The elements in value order, each once, and the depth.
     Set(Box<[Word]>, u8),
+    Layered(Box<Layered>),
     Scalar(Box<Scalar>),
+}
+
+/// A set that is the union of disjoint sets.
+#[derive(Clone, Debug, PartialEq)]
+struct Layered {
+    /// These sets, the largest first.
+    layers: Box<[Word]>,
+    len: usize,
+    depth: u8,
+    /// The elements in value order, once somebody has asked for all of them.
+    flat: OnceLock<Box<[Word]>>,
+}
+
+/// A weight that readers of the interner add to.
+#[derive(Default)]
+struct SharedWeight(AtomicUsize);
+
+impl Clone for SharedWeight {
+    fn clone(&self) -> Self {
+        SharedWeight(self.0.load(atomic::Ordering::Relaxed).into())
+    }
 }
 
 /// Facts about the items of a tuple or a set, so that a sweep need not read them.
@@ -51,12 +78,13 @@ struct Nesting {
 }
 
 impl Obj {
-    /// Return the items of a tuple or a set.
+    /// Return the items of a tuple or a set, or the layers of a set.
     #[inline(always)]
     fn items(&self) -> &[Word] {
         match self {
             Obj::Tuple(items, ..) | Obj::Set(items, _) => items,
             Obj::Pair(items, ..) => items,
+            Obj::Layered(set) => &set.layers,
             _ => &[],
         }
     }
@@ -66,6 +94,7 @@ impl Obj {
         match *self {
             Obj::Tuple(_, nesting, _) | Obj::Pair(_, nesting, _) => nesting,
             Obj::Set(_, depth) => Nesting { depth, has_handles: true },
+            Obj::Layered(ref set) => Nesting { depth: set.depth, has_handles: true },
             _ => Nesting::default(),
         }
     }
@@ -80,6 +109,7 @@ impl Obj {
         size_of::<Entry>()
             + match self {
                 Obj::Tuple(items, ..) | Obj::Set(items, _) => size_of_val(&**items),
+                Obj::Layered(set) => set.len * size_of::<Word>(),
                 Obj::Str(text) => text.len(),
                 Obj::Bytes(bytes) => bytes.len(),
                 _ => 0,
@@ -90,6 +120,7 @@ impl Obj {
     fn weight(&self) -> usize {
         1 + match self {
             Obj::Tuple(items, ..) | Obj::Set(items, _) => items.len() / WORDS_PER_VALUE,
+            Obj::Layered(set) => 1 + set.flat.get().map_or(0, |flat| flat.len() / WORDS_PER_VALUE),
             Obj::Str(text) => text.len() / (8 * WORDS_PER_VALUE),
             Obj::Bytes(bytes) => bytes.len() / (8 * WORDS_PER_VALUE),
             _ => 0,
@@ -135,7 +166,10 @@ pub struct Interner {
     /// The weight of the values that were added since the last sweep began.
     fresh: usize,
     /// The weight of all values that were ever added.
-    pub created: usize,
+    created: usize,
+    /// The weight of all flat copies of layered sets, and what it was when the last sweep began.
+    flattened: SharedWeight,
+    flattened_before: usize,
     /// The bytes of all values that were ever added.
     pub created_bytes: usize,
     /// A sweep begins when `fresh` reaches `kept >> thrift`. So a greater `thrift` saves memory.
@@ -148,6 +182,8 @@ pub struct Interner {
     /// A serial number for each long value. Words are reused after a sweep, but a serial number is
     /// never reused in this process.
     serials: HashMap<Word, u64, Mixer>,
+    /// What was computed of large sets.
+    facts: HashMap<Word, SetFacts, Mixer>,
 }
 
 /// Return a serial number that no other long value of this process has had.
@@ -479,30 +515,90 @@ impl Interner {
         self.intern_set(hash, items, self.nesting_of(items).0.depth)
     }
 
-    /// Intern the union of `set` and the new elements in `more`. `places` says where each new
-    /// element belongs among the old ones.
-    pub fn intern_union(&mut self, set: Word, more: &[Word], places: &[usize]) -> Word {
-        let items = self.set_items(set);
-        let mut grown = Vec::with_capacity(items.len() + more.len());
-        let mut taken = 0;
-        for (&item, &place) in more.iter().zip(places) {
-            grown.extend_from_slice(&items[taken..place]);
-            grown.push(item);
-            taken = place;
+    /// Intern the union of `set` and `more`, which ascends and has only new elements.
+    pub fn grown_set(&mut self, set: Word, more: Vec<Word>) -> Word {
+        if more.is_empty() {
+            return set;
         }
-        grown.extend_from_slice(&items[taken..]);
-        let hash = more
-            .iter()
-            .fold(self.content_hash(set), |hash, &item| hash.wrapping_add(self.hash_element(item)));
-        self.intern_set(hash, &grown, self.depth(set).max(self.nesting_of(more).0.depth))
+        let len = self.set_len(set) + more.len();
+        let added = more.iter().fold(0_u64, |sum, &item| sum.wrapping_add(self.hash_element(item)));
+        let hash = self.content_hash(set).wrapping_add(added);
+        let depth = self.depth(set).max(self.nesting_of(&more).0.depth);
+        let (kept, top) = layered_sets::stacked(self, self.layers(&set), more, len);
+        if kept.is_empty() {
+            return self.intern_set(hash, &top, depth);
+        }
+        let mut layers = kept.to_vec();
+        layers.push(self.sorted_set(&top));
+        let known = self.find(hash, |other| {
+            self.set_len(other) == len
+                && layered_sets::lacking(self, self.layers(&other), &layers).is_empty()
+        });
+        known.unwrap_or_else(|| {
+            let make = || Layered { layers: layers[..].into(), len, depth, flat: OnceLock::new() };
+            self.intern(hash, |_| false, || Obj::Layered(Box::new(make())))
+        })
     }
 
     fn intern_set(&mut self, hash: u64, items: &[Word], depth: u8) -> Word {
+        if items.len() >= LARGE
+            && let Some(known) = self.find(hash, |other| self.set_items(other) == items)
+        {
+            return known;
+        }
         self.intern(
             hash,
             |obj| matches!(obj, Obj::Set(known, _) if **known == *items),
             || Obj::Set(items.into(), depth),
         )
+    }
+
+    /// Search for a value whose comparison needs the interner.
+    fn find(&self, hash: u64, same: impl Fn(Word) -> bool) -> Option<Word> {
+        let is_it =
+            |&handle: &u32| self.entries[handle as usize].hash == hash && same(handle_word(handle));
+        self.table.find(hash, is_it).copied().map(handle_word)
+    }
+
+    /// Return the number of elements of a set, and 0 for any other value.
+    #[inline(always)]
+    pub fn set_len(&self, word: Word) -> usize {
+        match handle_of(word).map(|handle| self.object(handle)) {
+            Some(Obj::Set(items, _)) => items.len(),
+            Some(Obj::Layered(set)) => set.len,
+            _ => 0,
+        }
+    }
+
+    /// Return the layers of a set. A flat set is its own layer.
+    pub fn layers<'a>(&'a self, set: &'a Word) -> &'a [Word] {
+        match handle_of(*set).map(|handle| self.object(handle)) {
+            Some(Obj::Layered(set)) => &set.layers,
+            _ => std::slice::from_ref(set),
+        }
+    }
+
+    #[cold]
+    fn flat<'a>(&'a self, set: &'a Layered) -> &'a [Word] {
+        set.flat.get_or_init(|| {
+            self.flattened.0.fetch_add(set.len / WORDS_PER_VALUE, atomic::Ordering::Relaxed);
+            layered_sets::lacking(self, &set.layers, &[]).into()
+        })
+    }
+
+    /// Return what is known of a large set. It is forgotten with the set.
+    pub fn facts(&mut self, set: Word) -> &mut SetFacts {
+        self.facts.entry(set).or_default()
+    }
+
+    /// Return the weight of all values that were ever added or flattened.
+    pub fn created(&self) -> usize {
+        self.created + self.flattened.0.load(atomic::Ordering::Relaxed)
+    }
+
+    /// Return the weight that was added or flattened since the last sweep began.
+    fn fresh(&self) -> usize {
+        self.fresh + self.flattened.0.load(atomic::Ordering::Relaxed) - self.flattened_before
     }
 
     /// Keep a value forever, such as a constant of the plan.
@@ -530,13 +626,14 @@ impl Interner {
 
     /// Return the weight of the values that may still be added before the next sweep begins.
     fn room(&self) -> usize {
-        (self.kept >> self.thrift).max(SWEEP_FLOOR).saturating_sub(self.fresh)
+        (self.kept >> self.thrift).max(SWEEP_FLOOR).saturating_sub(self.fresh())
     }
 
     /// Begin a sweep. Then call [`Interner::mark`] for everything that is in use.
     pub fn begin_sweep(&mut self) {
         self.marks.resize(self.entries.len().div_ceil(64), 0);
-        self.unswept = self.kept + self.fresh;
+        self.unswept = self.kept + self.fresh();
+        self.flattened_before = *self.flattened.0.get_mut();
         (self.swept, self.fresh, self.kept) = (0, 0, 0);
         let pinned = std::mem::take(&mut self.pinned);
         self.mark(&pinned);
@@ -572,7 +669,12 @@ impl Interner {
     pub fn forget_unmarked(&mut self) {
         let marks = &self.marks;
         self.table.retain(|&mut handle| has_bit(marks, handle as usize));
-        self.serials.retain(|&word, _| handle_of(word).is_some_and(|h| has_bit(marks, h as usize)));
+        let is_kept = |word| handle_of(word).is_some_and(|h| has_bit(marks, h as usize));
+        self.serials.retain(|&word, _| is_kept(word));
+        self.facts.retain(|&word, facts| {
+            facts.present.take_if(|&mut (or_set, _)| !is_kept(or_set));
+            is_kept(word)
+        });
     }
 
     /// Free some dead values, unless new values will reuse their entries before the next sweep.
@@ -638,6 +740,7 @@ impl Interner {
                 Obj::Tuple(items, ..) => Value::Tuple(items),
                 Obj::Pair(items, ..) => Value::Tuple(items),
                 Obj::Set(items, _) => Value::Set(items),
+                Obj::Layered(set) => Value::Set(self.flat(set)),
                 Obj::Scalar(_) => Value::Scalar(word),
                 Obj::Free => Value::None,
             },

@@ -5,6 +5,7 @@
 //! merged by a call into Python ([`Callbacks`]).
 
 use crate::values::interner::Interner;
+use crate::values::layered_sets::{self, LARGE, difference};
 use crate::values::scalar::{self, DECIMAL, Scalar};
 use crate::values::word::{FALSE, INT, NONE, SHORT, TAG, TRUE, Value, Word};
 use std::cmp::Ordering;
@@ -107,6 +108,9 @@ pub fn fits_at_sight(interner: &Interner, word: Word, type_: &Type) -> bool {
 fn fits_as_it_is(interner: &Interner, word: Word, type_: &Type) -> bool {
     let fits =
         |item, type_| fits_at_sight(interner, item, type_) || fits_as_it_is(interner, item, type_);
+    if interner.set_len(word) >= LARGE {
+        return false; // `conform` remembers the answer for each layer
+    }
     match (type_, interner.value(word)) {
         (Type::Tuple(types), Value::Tuple(items)) => {
             types.len() == items.len()
@@ -131,6 +135,9 @@ pub fn conform(
 ) -> Result<Word, Misfit> {
     if fits_at_sight(interner, word, type_) || fits_as_it_is(interner, word, type_) {
         return Ok(word);
+    }
+    if let Type::Lattice(lattice) = type_ {
+        return conform_lattice(interner, calls, word, lattice);
     }
     let fits = match (type_, interner.value(word)) {
         (Type::Int, Value::Int(_)) | (Type::Bytes, Value::Bytes(_)) => true,
@@ -162,7 +169,6 @@ pub fn conform(
             let sorted = interner.tuple(&items);
             return conform(interner, calls, sorted, type_);
         }
-        (Type::Lattice(lattice), _) => return conform_lattice(interner, calls, word, lattice),
         _ => false,
     };
     if fits { Ok(word) } else { Err(Misfit) }
@@ -197,17 +203,7 @@ fn conform_lattice(
             TRUE | FALSE => Ok(word),
             _ => Err(Misfit),
         },
-        Lattice::Set(inner) => {
-            let fits = |&item: &Word| fits_at_sight(interner, item, inner);
-            if matches!(interner.value(word), Value::Set(items) if items.iter().all(fits)) {
-                return Ok(word);
-            }
-            let mut items = elements(interner, word)?;
-            for item in &mut items {
-                *item = conform(interner, calls, *item, inner)?;
-            }
-            Ok(interner.set(items))
-        }
+        Lattice::Set(inner) => conform_set(interner, calls, word, inner),
         Lattice::Map(key, value) => {
             let mut pairs = Vec::new();
             for pair in elements(interner, word)? {
@@ -248,6 +244,41 @@ fn conform_lattice(
         }
         Lattice::User(_, _, carrier) => conform(interner, calls, word, carrier),
     }
+}
+
+fn conform_set(
+    interner: &mut Interner,
+    calls: &mut dyn Callbacks,
+    word: Word,
+    element: &Type,
+) -> Result<Word, Misfit> {
+    let is_large = interner.set_len(word) >= LARGE;
+    if is_large && interner.facts(word).element_types.contains(element) {
+        return Ok(word);
+    }
+    let fits = |&item: &Word| fits_at_sight(interner, item, element);
+    let conformed = if let layers @ [_, _, ..] = interner.layers(&word) {
+        let layers = layers.to_vec();
+        let each = layers.iter().map(|&layer| conform_set(interner, calls, layer, element));
+        let each = each.collect::<Result<Vec<_>, _>>()?;
+        return Ok(if each == layers { word } else { union_of_all(interner, &each) });
+    } else if matches!(interner.value(word), Value::Set(items) if items.iter().all(fits)) {
+        word
+    } else {
+        let mut items = elements(interner, word)?;
+        for item in &mut items {
+            *item = conform(interner, calls, *item, element)?;
+        }
+        if items.is_empty() || items != interner.set_items(word) {
+            interner.set(items)
+        } else {
+            word
+        }
+    };
+    if is_large && conformed == word {
+        interner.facts(word).element_types.push(element.clone());
+    }
+    Ok(conformed)
 }
 
 pub fn bottom(interner: &mut Interner, lattice: &Lattice) -> Word {
@@ -333,7 +364,7 @@ pub fn merge_all(
     match (values, lattice) {
         (&[only], _) => Ok(only),
         (&[a, b], _) => merge(interner, calls, a, b, lattice),
-        (_, Lattice::Set(_)) => Ok(interner.set(items_of_all(interner, values))),
+        (_, Lattice::Set(_)) => Ok(union_of_all(interner, values)),
         (_, Lattice::Map(_, value)) => {
             let pairs = split_pairs(interner, &items_of_all(interner, values))?;
             normal_map(interner, calls, pairs, value)
@@ -391,27 +422,24 @@ fn both(interner: &Interner, a: Word, b: Word) -> Result<(Two, Two), String> {
 
 /// Return the union of two sets. The elements of the smaller set are looked up in the larger one.
 pub fn union(interner: &mut Interner, a: Word, b: Word) -> Word {
-    let (large, small) = match interner.set_items(a).len() < interner.set_items(b).len() {
-        true => (b, a),
-        false => (a, b),
-    };
-    let (items, others) = (interner.set_items(large), interner.set_items(small));
-    let (mut more, mut places) = (Vec::new(), Vec::new());
-    let mut from = 0;
-    for &other in others {
-        match items[from..].binary_search_by(|&item| interner.cmp(item, other)) {
-            Ok(place) => from += place,
-            Err(place) => {
-                from += place;
-                more.push(other);
-                places.push(from);
-            }
-        }
+    let (large, small) = if interner.set_len(a) < interner.set_len(b) { (b, a) } else { (a, b) };
+    interner.grown_set(large, difference(interner, small, large))
+}
+
+/// Return the union of one or more sets.
+fn union_of_all(interner: &mut Interner, sets: &[Word]) -> Word {
+    let largest = *sets.iter().max_by_key(|&&set| interner.set_len(set)).expect("there is a set");
+    if interner.set_len(largest) < LARGE {
+        return interner.set(items_of_all(interner, sets));
     }
-    if more.is_empty() {
-        return large;
-    }
-    interner.intern_union(large, &more, &places)
+    let mut distinct = sets.to_vec();
+    distinct.sort_unstable();
+    distinct.dedup();
+    let mut more: Vec<Word> =
+        distinct.iter().flat_map(|&set| difference(interner, set, largest)).collect();
+    more.sort_unstable_by(|&a, &b| interner.cmp(a, b));
+    more.dedup();
+    interner.grown_set(largest, more)
 }
 
 /// Merge two maps that are sorted by key, in one pass.
@@ -465,9 +493,9 @@ pub fn value_at(interner: &Interner, map: Word, key: Word) -> Option<Word> {
 
 /// Does a set have this element, or a map this key?
 pub fn contains(interner: &Interner, whole: Word, part: Word) -> bool {
-    match interner.value(whole) {
-        Value::Set(items) => items.binary_search_by(|&item| interner.cmp(item, part)).is_ok(),
-        _ => value_at(interner, whole, part).is_some(),
+    match interner.set_len(whole) {
+        0 => value_at(interner, whole, part).is_some(),
+        _ => layered_sets::has(interner, whole, part),
     }
 }
 
@@ -604,6 +632,9 @@ fn is_at_most(
 
 /// Return what `size()` gives: the number of elements, pairs or items.
 pub fn length(interner: &Interner, word: Word) -> Option<usize> {
+    if let elements @ 1.. = interner.set_len(word) {
+        return Some(elements);
+    }
     match interner.value(word) {
         Value::Tuple(items) | Value::Set(items) => Some(items.len()),
         Value::Str(text) => Some(text.read(&mut [0; 9]).chars().count()),

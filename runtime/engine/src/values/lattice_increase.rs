@@ -2,15 +2,14 @@
 
 use crate::values::interner::Interner;
 use crate::values::lattice::{Lattice, value_at};
+use crate::values::layered_sets::{difference, missing};
 use crate::values::word::{NONE, Word};
-use std::cmp::Ordering;
 
 /// Return a part of `new` whose merge with `old` equals the merge of `new` with `old`.
 pub fn increase(interner: &mut Interner, old: Word, new: Word, lattice: &Lattice) -> Word {
     match lattice {
         Lattice::Set(_) | Lattice::Antichain(..) => {
-            let (known, items) = (interner.set_items(old), interner.set_items(new));
-            let more = missing(known, items, |a, b| interner.cmp(a, b));
+            let more = difference(interner, new, old);
             interner.sorted_set(&more)
         }
         Lattice::Map(_, inner) => {
@@ -49,26 +48,7 @@ pub fn increase(interner: &mut Interner, old: Word, new: Word, lattice: &Lattice
     }
 }
 
-fn halves(interner: &Interner, pair: Word) -> (Word, Word) {
+pub fn halves(interner: &Interner, pair: Word) -> (Word, Word) {
     let items = interner.tuple_items(pair);
     (items[0], items[1])
-}
-
-/// Return the `items` that `known` lacks. Both lists ascend in this `order`.
-fn missing(
-    mut known: &[Word],
-    items: &[Word],
-    order: impl Fn(Word, Word) -> Ordering,
-) -> Vec<Word> {
-    let mut found = Vec::new();
-    for &item in items {
-        while known.first().is_some_and(|&next| next != item && order(next, item).is_lt()) {
-            known = &known[1..];
-        }
-        match known.first() == Some(&item) {
-            true => known = &known[1..],
-            false => found.push(item),
-        }
-    }
-    found
 }
