@@ -5,6 +5,7 @@ The decisions, without I/O.  The simulator runs these, too:
 - `core.py`: runs ticks, and says what must be on disk before which frames leave.
 - `runtime_rules.py`: the rules that a node adds to its program.
 - `durable_delivery.py`: delivers each message of a durable channel exactly once.
+- `growth_limits.py`: refuses an insert that makes a value too large to be sent or stored.
 - `unreadable_messages.py`: holds back those that do not fit the program of their receiver.
 
 If a tick fails, the core hands it to `node/recovery`.

@@ -84,6 +84,7 @@ from bloomish.runtime.node.step.durable_delivery import (
     Frames,
     Room,
 )
+from bloomish.runtime.node.step.growth_limits import growth_limits
 from bloomish.runtime.node.step.unreadable_messages import UnreadableMessages
 
 if TYPE_CHECKING:
@@ -268,6 +269,7 @@ class Core:
             program, evaluator, config.recovery_rules, self.replica.logs, config.note
         )
         self.catch_up = CatchUp(evaluator, config.sharing, stream)
+        evaluator.limit_rows(growth_limits(program, config.sharing))
         self.clock_steps = ClockJumpDetector(evaluator)
         self.policy = self._make_policy(program)
         self.tick_number = 0
