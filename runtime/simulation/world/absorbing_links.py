@@ -4,12 +4,15 @@ These are the decisions of `node/step/absorbing_peers.py`.  A simulation has no 
 sender learns at its resend timer what a handshake would tell it.  A frame with absorbed rows counts
 as dropped if it has not arrived by then.  Lattice values are sent whole, because simulated frames
 may overtake each other.  On an absorbed channel, that has the same effect as increases in order.
+
+A peer that compares its tables gets no rows of their mirrors again.  It is told to fetch them.
 """
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from bloomish.runtime.network.framing import START_OF_ROWS, channels_in_frame
+from bloomish.runtime.simulation.world.catch_up_rounds import CatchUpRounds
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
 
@@ -30,7 +33,8 @@ class _Link:
 class AbsorbingLinks:
     """The links of a simulated cluster on which some standing rows need no repetitions."""
 
-    def __init__(self, nodes: Mapping[str, SimulatedNode]) -> None:
+    def __init__(self, nodes: Mapping[str, SimulatedNode], rounds: CatchUpRounds) -> None:
+        self._rounds = rounds
         self._nodes = nodes
         self._links: dict[str, dict[str, _Link]] = {}
         """By sender and receiver."""
@@ -57,18 +61,20 @@ class AbsorbingLinks:
         if link := self._links.get(sender, {}).get(receiver):
             link.under_way.pop(body, None)
 
-    def begin_anew(self, sender: SimulatedNode, now: int) -> list[str]:
-        """Return the peers that need all absorbed rows again, because they may have lost some."""
+    def begin_anew(self, sender: SimulatedNode, now: int) -> int:
+        """Queue the absorbed rows for each peer that may have lost some.  Return their number."""
         links = self._links.get(sender.name, {})
-        found = []
+        rows = 0
         for name, link in links.items():
             receiver = self._nodes[name]
             absorbed = receiver.absorbed & sender.repeated
             has_changed = (link.incarnation, link.absorbed) != (receiver.incarnation, absorbed)
             if has_changed or min(link.under_way.values(), default=now) < now - PATIENCE:
+                fetched = self._rounds.tell_to_fetch(sender, name)
+                sender.evaluator.set_absorbed(name, absorbed - fetched, False)
+                rows += sender.evaluator.resend_absorbed(name)
                 links[name] = self._greet(sender, receiver)
-                found.append(name)
-        return found
+        return rows
 
     def awaits_arrivals(self, sender: str) -> bool:
         """Return whether some frame of a node may yet turn out to be dropped."""

@@ -37,6 +37,10 @@ class WorldActions(NamedTuple):
     deliver: Callable[[SimulatedNode, str, Sequence[Row]], None]
 
 
+def _mirrors(node: SimulatedNode) -> frozenset[str]:
+    return frozenset(table.mirror for table in node.sharing.tables if table.mirror)
+
+
 class CatchUpRounds:
     """The exchanges of all nodes of one world."""
 
@@ -65,7 +69,16 @@ class CatchUpRounds:
         if has_lost_disk or node.name in self._comparing:
             self._comparing.add(node.name)
             self._held[node.name] = []
+            node.core.catch_up.unechoed = _mirrors(node)
             self._start(node, HOLD)
+
+    def tell_to_fetch(self, node: SimulatedNode, peer: str) -> frozenset[str]:
+        """Tell a peer that it may have missed rows.  Return the mirrors that it fetches."""
+        if node.name not in self._comparing or peer not in node.sharing.peers:
+            return frozenset()
+        node.core.catch_up.on_missed(peer)
+        self._wake(node, self._world.now)
+        return _mirrors(node)
 
     def on_join(self, node: SimulatedNode) -> None:
         """Note that a node with an empty disk has never had another one."""

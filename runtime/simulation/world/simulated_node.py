@@ -189,12 +189,12 @@ class SimulatedNode:
         """Return whether a command of a log needs further ticks to take full effect."""
         return any(map(self.evaluator.contents, self._command_steps))
 
-    def messages_to_resend(self, anew: Iterable[str] = ()) -> Frames:
+    def messages_to_resend(self, queued: int = 0) -> Frames:
         """Return all standing sends and all unacknowledged messages of durable channels.
 
-        Only the peers in `anew` get the rows that they absorb.
+        Absorbed rows are left out, apart from the `queued` ones that wait in the evaluator.
         """
-        rows = self.evaluator.resend() + sum(map(self.evaluator.resend_absorbed, anew))
+        rows = self.evaluator.resend() + queued
         standing = self.evaluator.frames() if rows else []
         before, self._oldest = self._oldest, self.delivery.unacknowledged()
         # A repetition makes a receiver count as silent, and a silent one gets no lossy rows.

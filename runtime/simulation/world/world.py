@@ -181,9 +181,9 @@ class World:
         self._outputs: dict[tuple[str, str], list[Row]] = {}
         self._resend_pause: dict[str, int] = {}
         self._last_resent: dict[str, object] = {}
-        self._absorbing = AbsorbingLinks(self.nodes)
         actions = self._reachable_nodes, self._send_frames, self._merge_fetched_rows, self._deliver
         self._catch_up = CatchUpRounds(self, WorldActions(*actions))
+        self._absorbing = AbsorbingLinks(self.nodes, self._catch_up)
         self._joining = set[str]()
         """The nodes that are no part of the cluster yet."""
         self._retrying: set[tuple[str, int]] = set()
@@ -308,7 +308,7 @@ class World:
         if node.incarnation != incarnation or not node.up or node.stopped:
             return
         pause = RESEND_FIRST
-        anew = [] if node.paused else self._absorbing.begin_anew(node, self.now)
+        anew = 0 if node.paused else self._absorbing.begin_anew(node, self.now)
         if frames := [] if node.paused else node.messages_to_resend(anew):
             for text in overfull_outboxes(node, frames) if self._is_overloaded else ():
                 self._record_violation("unbounded queue", node, "", None, text)

@@ -126,3 +126,40 @@ def test_why_names_the_peer_of_a_fetched_row(source_of, tmp_path, capsys):
     )
     run(["why", f'counts("{A}", _)', "--trace", trace, "--node", C])
     assert "fetched from replica-" in capsys.readouterr().out
+
+
+GOSSIP = """
+from bloomish import *
+from bloomish import _
+
+n, node = variables("n node")
+
+class Replica(Program):
+    replicas = roster("replica")
+    add = input(n=int)
+    tell = channel(to=Address, n=int)
+    rows = table(n=int, durable=True)
+    rows <= add
+    tell(node, n) <~ rows(n) & replicas(node) & (node != here)
+    rows(n) <= tell(_, n)
+
+cluster = Cluster(replica=Replica * 3)
+"""
+
+
+@pytest.mark.slow
+def test_nodes_that_compare_send_no_table_again_but_fetch_a_dropped_row(tmp_path):
+    file = tmp_path / f"{tmp_path.name}.py"
+    file.write_text(GOSSIP)
+    schedule = f"join {C} 1; restart {B} 3-4; partition {A}|{B},{C} 5-6"
+    world = World(load_cluster(str(file)), planned=parse_schedule(schedule, NODES))
+    world.insert(A, "add", [(n,) for n in range(10_000, 15_000)])
+    world.at(55 * SECOND // 10, world.insert, A, "add", [(0,)])
+    world.run(2 * SECOND)
+    assert len(world.rows(C, "rows")) == 5_000
+    sizes = []
+    send = world.network.send
+    world.network.send = lambda *message: sizes.append(len(message[-1])) or send(*message)
+    world.run(9 * SECOND)
+    assert [len(world.rows(node, "rows")) for node in NODES] == [5_001] * 3
+    assert max(sizes) < 1_000
