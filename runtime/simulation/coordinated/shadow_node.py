@@ -2,7 +2,8 @@
 
 The shadow takes the rows that the user's rules have read in the coordinated node.  Both must then
 hold the same rows, and hand out the same events.  Commands that the node got only as part of a
-snapshot count as arrivals, too: the shadow takes them one round after the other.
+snapshot count as arrivals, too: the shadow takes them one round after the other.  It also merges
+the rows that the node has fetched, if the shadow of a peer has had them.
 
 The shadow also notes these rows for the judge.  The judge sees nothing else of the plan.
 """
@@ -12,10 +13,16 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from typing import Any, NamedTuple
 
 from bloomish import ir
+from bloomish.checks.absorbed_channels import FETCHED
 from bloomish.ir.python_references import Externals
 from bloomish.ir.value_order import order_key
 from bloomish.programs.log.interface import DELIVER, DUE, ENTRIES, INSTALLED
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
+from bloomish.runtime.simulation.coordinated.judge.fetched_rows import (
+    FROM_PEER,
+    first_unheld_row,
+    with_peer_inputs,
+)
 from bloomish.runtime.simulation.coordinated.judge.observations import (
     Deviation,
     Observation,
@@ -90,9 +97,17 @@ class ShadowNode:
         """The last round of each log that the shadow has taken."""
         self._rounds = rounds
         self._numbers = numbers
-        self._evaluator = (
-            make(role.lockstep_program, role.externals) if self.follows else node.evaluator
-        )
+        self.peers: Sequence[ShadowNode] = ()
+        """The shadows of the other nodes of the role."""
+        self.has_lost_disk = False
+        declared = {one.name for one in node.evaluator.program.collections}
+        self.fetched_tables = [
+            name for name in role.tables if name + FETCHED in declared and name not in role.left_out
+        ]
+        self._before_crashes: dict[str, list[Row]] = {name: [] for name in self.fetched_tables}
+        """The rows of these tables at each crash.  They may still be on their way to a peer."""
+        program = with_peer_inputs(role.lockstep_program, self.fetched_tables)
+        self._evaluator = make(program, role.externals) if self.follows else node.evaluator
         self._synced = 0
         """How many observations a crash cannot undo."""
         self._decoder: Evaluator | None = None
@@ -144,6 +159,7 @@ class ShadowNode:
         given = self._contents(theirs, role.stand_ins)
         if role.agreed_time:
             now = max((time for (time,) in self._rows(role.agreed_time)), default=0.0)
+        fetched = self._fetched_rows(now)
         self._record_protocol_steps(now, given)
         if self._keeps_inputs:
             arrivals = given | self._contents(theirs, role.end_inputs)
@@ -151,8 +167,10 @@ class ShadowNode:
         if rejected:
             self._check_rejected(rejected, given, now)
         is_timed = role.reads_own_clock or (role.agreed_time and now != self._time)
-        is_due = given or self._again or is_timed
+        is_due = given or fetched or self._again or is_timed
         if is_due:
+            for name, rows in fetched.items():
+                self._evaluator.insert(name, rows)
             self._run_tick(given, now)
         if self.node.ever_suspended:
             self._check_suspended()
@@ -170,6 +188,30 @@ class ShadowNode:
                 self.compare()
         elif is_due or self._their_events:
             self.compare()
+
+    def _fetched_rows(self, now: float) -> Rows:
+        """Note and return the fetched rows of this tick.  Object if no peer has had it."""
+        fetched = {}
+        for table in self.fetched_tables:
+            if not (rows := [row[1:] for row in self._rows(table + FETCHED)]):
+                continue
+            fetched[table + FROM_PEER] = rows
+            if all(peer.follows for peer in self.peers):
+                held = [row for peer in self.peers for row in peer.rows_so_far(table)]
+                row = first_unheld_row(self._make_original, self.role.before, table, rows, held)
+                if row is not None:
+                    text = "it was fetched, but the original has not had it at any peer"
+                    self._record_deviation("invented:", table, row, text)
+        if fetched:
+            self._observe("fetched", fetched, now)
+        return fetched
+
+    def _make_original(self, program: ir.Program) -> Evaluator:
+        return self.make(program, self.role.externals)
+
+    def rows_so_far(self, table: str) -> list[Row]:
+        """Return all rows that the shadow has had in a table that only grows between crashes."""
+        return [*self._before_crashes[table], *self._evaluator.contents(table)]
 
     def _rows(self, name: str) -> list[Any]:
         return self.node.evaluator.contents(name) if self.node.evaluator.count(name) else []
@@ -313,7 +355,14 @@ class ShadowNode:
                 self._disk[name].update(dict.fromkeys(added))
         self._unsaved.clear()
 
+    def on_lost_disk(self) -> None:
+        """Begin with no rows, as the node does.  A log would bring rows without a tick."""
+        self.has_lost_disk = True
+        self.follows &= not self.role.logs
+        self._disk = None
+
     def _restart(self) -> None:
+        self._before_crashes = {name: self.rows_so_far(name) for name in self.fetched_tables}
         self._incarnation = self.node.incarnation
         for seen in self.observations[self._synced :]:
             seen.is_undone = True
@@ -331,7 +380,8 @@ class ShadowNode:
 
     def fired_rules(self) -> frozenset[str]:
         """Return the names of the original rules that have derived something."""
-        return self._evaluator.fired() | self.role.originals_of(self.node.evaluator.fired())
+        own = self._evaluator.fired() - {name + FROM_PEER for name in self.fetched_tables}
+        return own | self.role.originals_of(self.node.evaluator.fired())
 
     # ------------------------------------------------------------------ objections
 

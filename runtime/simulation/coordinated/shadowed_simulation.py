@@ -78,6 +78,9 @@ class JudgedWorld(ServiceWorld):
                 self.shadows[node] = ShadowNode(
                     self.nodes[node], original, role, self._rounds[name], make, self._numbers
                 )
+        for shadow in self.shadows.values():
+            alike = (other for other in self.shadows.values() if other.role is shadow.role)
+            shadow.peers = [other for other in alike if other is not shadow]
         self._observed = [self._observed_node(shadow) for shadow in self.shadows.values()]
         self._judge = Judge(self._observed, original.intent)
 
@@ -95,6 +98,7 @@ class JudgedWorld(ServiceWorld):
             partial(self.rows, name),
             partial(self.outputs, name),
             shadow.observations,
+            fetched_tables=shadow.fetched_tables,
         )
 
     def _make_evaluator(self, node: str, program: ir.Program, externals: Externals) -> Evaluator:
@@ -143,14 +147,9 @@ class JudgedWorld(ServiceWorld):
         if disk_lost and not node.up:
             self._windows = None
         if disk_lost and not node.up and node.name in self.shadows:
-            self.shadows[node.name].follows = False
+            self.shadows[node.name].on_lost_disk()
             self._has_lost_disk = True
         super()._restart(node, disk_lost)
-
-    def _merge_fetched_rows(self, node: SimulatedNode) -> None:
-        if shadow := self.shadows.get(node.name):  # the original rules have no such rows
-            shadow.follows = False
-        super()._merge_fetched_rows(node)
 
     def heal(self) -> None:
         super().heal()
@@ -183,7 +182,7 @@ class JudgedWorld(ServiceWorld):
             shadow = self.shadows[observed.name]
             if shadow.role.has_own_log:
                 observed.why_unobserved = "it embeds a log itself"
-            elif not shadow.follows:
+            elif shadow.has_lost_disk or not shadow.follows:
                 observed.why_unobserved = "a node has suspended a view or lost its disk"
         conditions = RunConditions(
             self.now / SECOND,

@@ -8,6 +8,7 @@ the guarantees, the judge runs the original rules to see whether that makes a di
 - `author_intent.py`: these lines, such as which tables are copies.
 - `triggered_rules.py`: which rules a row can fire at a role.
 - `serial_run.py`: a node of the original takes the same rows one at a time.
+- `fetched_rows.py`: has a peer had each row that a node has fetched?
 - `input_row_tracking.py`: follows each input row through these steps.  Copies are one node here.
 - `exactly_once.py`: was a message repeated or lost?
 - `emptied_buffers.py`: has a restart lost a row that waited for a timer?

@@ -43,11 +43,12 @@ class Observation:
 
     - "offered": `rows` came from a client, from a timer, or on a channel from outside the cluster.
     - "taken": the user's rules took `rows` in one tick.  There may be no rows.
+    - "fetched": the node merged `rows` of a peer.  They have the names of `fetched_rows.py`.
     - "rejected": `rows` made a tick fail.
     - "restarted": the node started again, and `rows` were on its disk.
     """
 
-    what: Literal["offered", "taken", "rejected", "restarted"]
+    what: Literal["offered", "taken", "fetched", "rejected", "restarted"]
     number: int
     """Its place among the observations of all nodes."""
     rows: Rows
@@ -81,6 +82,8 @@ class ObservedNode:
     observations: list[Observation] = field(default_factory=list)
     why_unobserved: str = ""
     """Why the observations are incomplete, if they are."""
+    fetched_tables: Sequence[str] = ()
+    """The tables into which the node may merge the rows of its peers."""
 
 
 def wire_name(collection: ir.Collection) -> str:

@@ -9,8 +9,8 @@ The report names what is not judged:
 - A role with a `protocol` or a log of its own: that protocol has its own guarantees.
 - A tick in which several inputs act together, or whose rows have too many orders: one machine does
   the same with its inputs.  Only 120 orders are tried.
-- A node after it has suspended a view or lost its disk: the original node may lose anything then,
-  too.
+- The messages of a node that has suspended a view or lost its disk: the original node may lose
+  anything then, too.
 - Lost messages, transactions and copies, unless all nodes can be judged and are up in the end:
   these checks need the final state.  The last 20 seconds may take 40,000 ticks.
 

@@ -19,6 +19,7 @@ from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.evaluator import Arrival, Row, Tick, TickFailed
 from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent
+from bloomish.runtime.simulation.coordinated.judge.fetched_rows import with_peer_inputs
 from bloomish.runtime.simulation.coordinated.judge.observations import (
     Deviation,
     Observation,
@@ -76,7 +77,7 @@ class Change(NamedTuple):
 class Step:
     """One message that a node takes, with all that follows at this node.
 
-    A step has no rows if only the start of the node or its clock has caused it.
+    A step has no rows if only the start of the node, its clock or a fetch has caused it.
     """
 
     node: SerialNode
@@ -165,7 +166,9 @@ class SerialNode:
         self.replayed_rules = {rule.name for rule in observed.replayable.rules}
         self._taps = {rule.head for rule in program.rules if rule.head.startswith(TAP)}
         self._reads_clock = any(map(is_volatile, program.rules))
-        self._evaluator = observed.make_evaluator(program)
+        self._evaluator = observed.make_evaluator(
+            with_peer_inputs(program, observed.fetched_tables)
+        )
         self._fresh = self._evaluator.snapshot()
         self.state = self._fresh
         """A snapshot after the last tick that the real node took."""
@@ -317,7 +320,7 @@ class SerialNode:
                     raise CannotJudge("the run is too long for the size of its tables")
                 if seen.what == "restarted":
                     self._restart(seen)
-                elif seen.what == "taken":
+                elif seen.what in ("taken", "fetched"):
                     self._follow_tick(seen)
                 elif seen.what == "rejected":
                     units = ([(name, row)] for name in seen.rows for row in seen.rows[name])
@@ -355,7 +358,9 @@ class SerialNode:
         if rows or self._reads_clock:
             self._settle(seen.time, real)
             self._with_tables(real)
-            if len(rows) > 1 or (rows and was_busy):
+            if seen.what == "fetched":
+                self._add_steps([Step(self, seen, (), before, real, {})])
+            elif len(rows) > 1 or (rows and was_busy):
                 self._add_steps(self._serial_steps(seen, rows, before, real))
             else:
                 self._add_steps([Step(self, seen, rows, before, real, {})])

@@ -1,0 +1,82 @@
+"""The judge follows a node that fetches rows, and objects to rows that no peer has had."""
+
+import pytest
+
+from bloomish.runtime.node.catch_up.exchange import CatchUp
+from bloomish.runtime.simulation.coordinated.load_with_original import load_with_original
+from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
+from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
+from bloomish.targets.target_spec import TargetSpec
+
+pytestmark = pytest.mark.slow
+A, B, C = NODES = ("replica-0", "replica-1", "replica-2")
+SOURCE = """
+from bloomish import *
+from bloomish import _
+
+n, node, word, words = variables("n node word words")
+
+class Replica(Program):
+    replicas = roster("replica")
+    add = input(word=str)
+    told = channel(to=Address, word=str)
+    seen = table(word=str)
+    sets = table(words=SetUnion(str))
+    told(node, word) <~ add(word) & replicas(node)
+    seen(word) <= told(_, word)
+    sets({word}) <= told(_, word)
+    converged(seen, sets)
+
+cluster = Cluster(replica=Replica * 3)
+"""
+LOSSES = f"losedisk {C} 0.5-1; losedisk {A} 2-2.5"
+
+
+@pytest.fixture
+def run(tmp_path):
+    def judged(schedule):
+        file = tmp_path / f"{tmp_path.name}.py"
+        file.write_text(SOURCE)
+        cluster = load_with_original(TargetSpec(str(file), coordinate=True))
+        world = JudgedWorld(cluster, planned=parse_schedule(schedule, NODES))
+        for tenths, node, word in ((1, A, "tea"), (2, B, "jam"), (16, C, "ham"), (35, A, "egg")):
+            world.at(tenths * SECOND // 10, world.insert, node, "add", [(word,)])
+        world.run(4 * SECOND)
+        world.heal()
+        world.judge_when_quiescent()
+        return world
+
+    return judged
+
+
+@pytest.mark.parametrize("schedule", [LOSSES, f"join {C} 1"])
+def test_it_follows_each_node_through_a_fetch(run, schedule):
+    world = run(schedule)
+    assert not world.violations
+    assert any(seen.what == "fetched" for seen in world.shadows[C].observations)
+    for node in NODES:
+        assert world.shadows[node].follows
+        assert len(world.rows(node, "seen")) == 4
+
+
+@pytest.mark.parametrize("table", ["seen", "sets"])
+def test_it_objects_to_a_fetched_row_that_no_peer_has_had(run, monkeypatch, table):
+    merge = CatchUp.merge_piece
+
+    def garble(self, is_alone):
+        if self.piece.table.name == table:
+            self.piece = self.piece._replace(frame=self.piece.frame.replace(b"tea", b"sea"))
+        merge(self, is_alone)
+
+    monkeypatch.setattr(CatchUp, "merge_piece", garble)
+    first = run(LOSSES).violations[0]
+    assert (first.kind, first.node, first.collection) == ("invented:", C, table)
+    assert "sea" in first.what and "has not had it at any peer" in first.what
+
+
+def test_it_objects_to_a_wrong_row_after_a_fetch(run):
+    world = run(LOSSES)
+    world.nodes[C].evaluator.restore(world.nodes[C]._fresh)
+    world.insert(C, "add", [("oil",)])
+    world.run(world.now + SECOND)
+    assert ("lost:", C) in {(one.kind, one.node) for one in world.violations}
