@@ -42,6 +42,7 @@ mod values {
     pub mod row_parts;
     pub mod scalar;
     pub mod scalar_text;
+    pub mod types;
     pub mod wire;
     pub mod word;
 }

@@ -68,13 +68,15 @@ def test_overwritten_values_are_forgotten_and_kept_ones_are_not() -> None:
     assert len(values) == 11
 
 
+@pytest.mark.slow(quick=True)
 def test_long_values_are_forgotten_sooner() -> None:
     passing, store = evaluator(Passing), evaluator(Store)
     for n in range(3_000):
         passing.insert("message", [("node-0", f"{n:50000}")])
-        store.insert("put", [("k", str(n))])  # each tick leaves an old set behind
+        store.insert("put", [("k", str(n))])
         passing.tick()
         store.tick()
+        store.contents("seen")  # leaves a copy of the whole set behind
     assert passing.engine.interned < 100
     assert store.engine.interned < 500
 

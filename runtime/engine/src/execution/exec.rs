@@ -18,7 +18,7 @@ use crate::plan::program::{RULES, RulePlan};
 use crate::plan::steps::{Access, Atom, Computed, Each, Head, Hint, Operand, Step, Steps};
 use crate::relations::batch_lanes::{LANES, Lanes};
 use crate::relations::relation::Relation;
-use crate::values::lattice::Type;
+use crate::values::types::Type;
 use crate::values::word::{NONE, Value, Word};
 use pyo3::prelude::*;
 use std::cmp::Ordering;

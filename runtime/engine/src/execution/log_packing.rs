@@ -3,7 +3,7 @@
 
 use crate::execution::log_rounds::{LARGEST, size_of};
 use crate::values::interner::Interner;
-use crate::values::lattice::Type;
+use crate::values::types::Type;
 use crate::values::wire::Reader;
 use crate::values::word::{TRUE, Value, Word, bool_word, handle_of};
 

@@ -9,8 +9,9 @@ use crate::execution::tick_environment::Env;
 use crate::plan::expr::{Expr, Field};
 use crate::relations::batch_lanes::{LANES, Lanes};
 use crate::values::interner::Interner;
-use crate::values::lattice::{Type, fits_at_sight};
+use crate::values::lattice::fits_at_sight;
 use crate::values::operators::Compare;
+use crate::values::types::Type;
 use crate::values::word::{NONE, Word};
 
 impl Expr {

@@ -5,7 +5,7 @@
 
 use crate::execution::tick_environment::Env;
 use crate::plan::program::RelationPlan;
-use crate::values::lattice::Lattice;
+use crate::values::types::Lattice;
 use crate::values::word::Word;
 
 /// Fewer rows than this are merged one by one.

@@ -8,8 +8,8 @@ use crate::plan::program::{Plan, RulePlan};
 use crate::plan::steps::{Atom, Operand, Step};
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
-use crate::values::lattice::Type;
 use crate::values::operators::Compare;
+use crate::values::types::Type;
 use crate::values::word::{Value, Word, mix};
 
 /// A selector is used only if this many rules share it. For fewer rules, reading the names costs

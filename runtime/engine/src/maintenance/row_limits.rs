@@ -5,7 +5,8 @@ use crate::maintenance::state::NextTick;
 use crate::plan::program::{ARRIVAL, Plan};
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
-use crate::values::layered_sets::wire_bytes;
+use crate::values::layered_sets::LARGE;
+use crate::values::wire::{put_array, put_word};
 use crate::values::word::Word;
 
 enum Limited {
@@ -72,4 +73,46 @@ pub fn check_row_sizes(
         }
     }
     Ok(())
+}
+
+/// Return the bytes of a value in a message. `scratch` is any buffer.
+fn wire_bytes(interner: &mut Interner, word: Word, scratch: &mut Vec<u8>) -> usize {
+    let len = interner.set_len(word);
+    scratch.clear();
+    if len >= LARGE {
+        put_array(scratch, len);
+        let layers = interner.layers(&word).to_vec();
+        let header = scratch.len();
+        return header
+            + layers.iter().map(|&one| layer_bytes(interner, one, scratch)).sum::<usize>();
+    }
+    match interner.tuple_items(word).len() {
+        0 => {
+            put_word(scratch, interner, word);
+            scratch.len()
+        }
+        items => {
+            put_array(scratch, items);
+            (0..items).fold(scratch.len(), |sum, at| {
+                sum + wire_bytes(interner, interner.tuple_items(word)[at], scratch)
+            })
+        }
+    }
+}
+
+fn layer_bytes(interner: &mut Interner, layer: Word, scratch: &mut Vec<u8>) -> usize {
+    let is_large = interner.set_len(layer) >= LARGE;
+    if is_large && let Some(bytes) = interner.facts(layer).bytes {
+        return bytes;
+    }
+    let mut bytes = 0;
+    for &item in interner.set_items(layer) {
+        scratch.clear();
+        put_word(scratch, interner, item);
+        bytes += scratch.len();
+    }
+    if is_large {
+        interner.facts(layer).bytes = Some(bytes);
+    }
+    bytes
 }

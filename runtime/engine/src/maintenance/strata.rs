@@ -36,7 +36,7 @@ use crate::plan::steps::{Access, Step, Steps};
 use crate::relations::batch_lanes::LANES;
 use crate::relations::prefetch::prefetch_item;
 use crate::relations::relation::Relation;
-use crate::values::lattice::{Lattice, Type};
+use crate::values::types::{Lattice, Type};
 use crate::values::word::{Word, cmp_at_sight, same_words};
 use std::cmp::Ordering;
 

@@ -1,8 +1,8 @@
 //! Expressions as data. `execution::eval` computes them.
 
-use crate::values::lattice::{Lattice, Type};
 use crate::values::operators::{Arith, Compare};
 use crate::values::or_set::OrSetMethod;
+use crate::values::types::{Lattice, Type};
 use crate::values::word::Word;
 
 #[derive(Clone, Debug)]

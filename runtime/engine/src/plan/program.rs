@@ -4,7 +4,7 @@
 
 use crate::plan::expr::Expr;
 use crate::plan::steps::{Head, Steps};
-use crate::values::lattice::{Lattice, Type};
+use crate::values::types::{Lattice, Type};
 use crate::values::word::Word;
 use pyo3::FromPyObject;
 

@@ -9,10 +9,10 @@ use crate::plan::steps::{
     self, Access, Atom, Branch, Each, Head, HeadArg, Hint, Operand, Order, Step, Steps,
 };
 use crate::values::interner::Interner;
-use crate::values::lattice::{Lattice, Type};
 use crate::values::operators::{Arith, Compare};
 use crate::values::or_set::OrSetMethod;
 use crate::values::python_conversion::from_python;
+use crate::values::types::{Lattice, Type};
 use crate::values::word::{NONE, Word};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;

@@ -1,7 +1,7 @@
 //! A join plan: its steps, which indexes it reads, and which registers each step has to pass on.
 
 use crate::plan::expr::Expr;
-use crate::values::lattice::Type;
+use crate::values::types::Type;
 use crate::values::word::Word;
 use pyo3::FromPyObject;
 

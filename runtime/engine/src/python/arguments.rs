@@ -5,8 +5,9 @@
 
 use crate::plan::python_plan_reader::read_type;
 use crate::values::interner::Interner;
-use crate::values::lattice::{NoCallbacks, Type, conform};
+use crate::values::lattice::{NoCallbacks, conform};
 use crate::values::python_conversion::{convert_unchanged, to_python};
+use crate::values::types::Type;
 use crate::values::word::{Value, Word};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyFrozenSet, PyInt, PyList, PySet, PyString, PyTuple};

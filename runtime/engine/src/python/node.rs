@@ -23,12 +23,12 @@ use crate::relations::row_selection::{Selection, Test};
 use crate::store::journal::{Changes, take_changes};
 use crate::store::pages::Pages;
 use crate::values::interner::Interner;
-use crate::values::lattice::Type;
 use crate::values::long_value_references::{LongValues, Packer};
 use crate::values::python_conversion::{
     Shared, convert_unchanged, from_python, row_to_python, to_python,
 };
 use crate::values::row_parts::PartWalk;
+use crate::values::types::Type;
 use crate::values::wire::{Reader, Undecodable, put_array, require};
 use crate::values::word::{Mixer, Word};
 use hashbrown::HashMap;

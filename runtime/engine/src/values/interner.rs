@@ -16,7 +16,7 @@
 //! A large set that has grown is stored in *layers*, which it shares with its earlier versions:
 //! see `layered_sets.rs`.
 
-use crate::values::layered_sets::{self, LARGE, SetFacts};
+use crate::values::layered_sets::{self, LARGE, SetFacts, Sets};
 use crate::values::scalar::Scalar;
 use crate::values::word::{
     FALSE, FLOAT, INT, Mixer, OBJ, SCALAR, SHORT, TAG, TRUE, Text, Value, Word, as_utf8,
@@ -826,6 +826,25 @@ impl Interner {
             }
         }
         a.len().cmp(&b.len())
+    }
+}
+
+impl Sets for Interner {
+    #[inline(always)]
+    fn cmp(&self, a: Word, b: Word) -> Ordering {
+        Interner::cmp(self, a, b)
+    }
+
+    fn set_len(&self, set: Word) -> usize {
+        Interner::set_len(self, set)
+    }
+
+    fn set_items(&self, set: Word) -> &[Word] {
+        Interner::set_items(self, set)
+    }
+
+    fn layers<'a>(&'a self, set: &'a Word) -> &'a [Word] {
+        Interner::layers(self, set)
     }
 }
 

@@ -1,9 +1,11 @@
 //! What a lattice value adds to an earlier one: see `bloomish/lattices/increase.py`.
 
 use crate::values::interner::Interner;
-use crate::values::lattice::{Lattice, value_at};
-use crate::values::layered_sets::{difference, missing};
+use crate::values::lattice::value_at;
+use crate::values::layered_sets::difference;
+use crate::values::types::Lattice;
 use crate::values::word::{NONE, Word};
+use std::cmp::Ordering;
 
 /// Return a part of `new` whose merge with `old` equals the merge of `new` with `old`.
 pub fn increase(interner: &mut Interner, old: Word, new: Word, lattice: &Lattice) -> Word {
@@ -51,4 +53,23 @@ pub fn increase(interner: &mut Interner, old: Word, new: Word, lattice: &Lattice
 pub fn halves(interner: &Interner, pair: Word) -> (Word, Word) {
     let items = interner.tuple_items(pair);
     (items[0], items[1])
+}
+
+/// Return the `items` that `known` lacks. Both lists ascend in this `order`.
+fn missing(
+    mut known: &[Word],
+    items: &[Word],
+    order: impl Fn(Word, Word) -> Ordering,
+) -> Vec<Word> {
+    let mut found = Vec::new();
+    for &item in items {
+        while known.first().is_some_and(|&next| next != item && order(next, item).is_lt()) {
+            known = &known[1..];
+        }
+        match known.first() == Some(&item) {
+            true => known = &known[1..],
+            false => found.push(item),
+        }
+    }
+    found
 }

@@ -8,9 +8,7 @@
 //! The layers are invisible: equal sets have one word, and `Interner::value` returns all elements
 //! in order. That copies them once, so code that needs only a few elements uses this file.
 
-use crate::values::interner::Interner;
-use crate::values::lattice::Type;
-use crate::values::wire::{put_array, put_word};
+use crate::values::types::Type;
 use crate::values::word::Word;
 use std::cmp::Ordering;
 
@@ -18,6 +16,14 @@ use std::cmp::Ordering;
 pub const LARGE: usize = 128;
 /// A layer is more than this many times as large as the next one.
 const RATIO: usize = 4;
+
+/// What this file needs of the interner, whose methods have the same names.
+pub trait Sets {
+    fn cmp(&self, a: Word, b: Word) -> Ordering;
+    fn set_len(&self, set: Word) -> usize;
+    fn set_items(&self, set: Word) -> &[Word];
+    fn layers<'a>(&'a self, set: &'a Word) -> &'a [Word];
+}
 
 /// What would take a pass over a large set to compute again.
 #[derive(Clone, Default)]
@@ -33,7 +39,7 @@ pub struct SetFacts {
 /// Put new elements on some layers, which gives a set of `len`. Return the layers that stay as they
 /// are, and the elements of the new top.
 pub fn stacked<'l>(
-    interner: &Interner,
+    interner: &impl Sets,
     mut layers: &'l [Word],
     mut top: Vec<Word>,
     len: usize,
@@ -47,7 +53,7 @@ pub fn stacked<'l>(
 }
 
 /// Merge two disjoint ascending lists.
-fn interleaved(interner: &Interner, a: &[Word], b: &[Word]) -> Vec<Word> {
+fn interleaved(interner: &impl Sets, a: &[Word], b: &[Word]) -> Vec<Word> {
     let (mut long, short) = if a.len() < b.len() { (b, a) } else { (a, b) };
     let mut all = Vec::with_capacity(a.len() + b.len());
     for &item in short {
@@ -61,8 +67,8 @@ fn interleaved(interner: &Interner, a: &[Word], b: &[Word]) -> Vec<Word> {
 }
 
 /// Return how many of the ascending `items` are less than `item`. That is quick if they are few.
-fn place_of(interner: &Interner, items: &[Word], item: Word) -> usize {
-    let is_less = |&other: &Word| interner.cmp(other, item).is_lt();
+fn place_of(interner: &impl Sets, items: &[Word], item: Word) -> usize {
+    let is_less = |&other: &Word| Sets::cmp(interner, other, item).is_lt();
     let mut end = 1;
     while items.get(end - 1).is_some_and(is_less) {
         end *= 2;
@@ -71,19 +77,22 @@ fn place_of(interner: &Interner, items: &[Word], item: Word) -> usize {
 }
 
 /// Does a set have this element?
-pub fn has(interner: &Interner, set: Word, element: Word) -> bool {
+pub fn has(interner: &impl Sets, set: Word, element: Word) -> bool {
     interner.layers(&set).iter().any(|&layer| {
-        interner.set_items(layer).binary_search_by(|&item| interner.cmp(item, element)).is_ok()
+        interner
+            .set_items(layer)
+            .binary_search_by(|&item| Sets::cmp(interner, item, element))
+            .is_ok()
     })
 }
 
 /// Return the elements of `set` that `other` lacks, in order.
-pub fn difference(interner: &Interner, set: Word, other: Word) -> Vec<Word> {
+pub fn difference(interner: &impl Sets, set: Word, other: Word) -> Vec<Word> {
     lacking(interner, interner.layers(&set), interner.layers(&other))
 }
 
 /// Like `difference`, for the layers of two sets.
-pub fn lacking(interner: &Interner, layers: &[Word], others: &[Word]) -> Vec<Word> {
+pub fn lacking(interner: &impl Sets, layers: &[Word], others: &[Word]) -> Vec<Word> {
     let mut found = Vec::new();
     for &layer in layers.iter().rev().filter(|layer| !others.contains(layer)) {
         found = interleaved(interner, interner.set_items(layer), &found);
@@ -100,65 +109,4 @@ pub fn lacking(interner: &Interner, layers: &[Word], others: &[Word]) -> Vec<Wor
         });
     }
     found
-}
-
-/// Return the `items` that `known` lacks. Both lists ascend in this `order`.
-pub fn missing(
-    mut known: &[Word],
-    items: &[Word],
-    order: impl Fn(Word, Word) -> Ordering,
-) -> Vec<Word> {
-    let mut found = Vec::new();
-    for &item in items {
-        while known.first().is_some_and(|&next| next != item && order(next, item).is_lt()) {
-            known = &known[1..];
-        }
-        match known.first() == Some(&item) {
-            true => known = &known[1..],
-            false => found.push(item),
-        }
-    }
-    found
-}
-
-/// Return the bytes of a value in a message. `scratch` is any buffer.
-pub fn wire_bytes(interner: &mut Interner, word: Word, scratch: &mut Vec<u8>) -> usize {
-    let len = interner.set_len(word);
-    scratch.clear();
-    if len >= LARGE {
-        put_array(scratch, len);
-        let layers = interner.layers(&word).to_vec();
-        let header = scratch.len();
-        return header
-            + layers.iter().map(|&one| layer_bytes(interner, one, scratch)).sum::<usize>();
-    }
-    match interner.tuple_items(word).len() {
-        0 => {
-            put_word(scratch, interner, word);
-            scratch.len()
-        }
-        items => {
-            put_array(scratch, items);
-            (0..items).fold(scratch.len(), |sum, at| {
-                sum + wire_bytes(interner, interner.tuple_items(word)[at], scratch)
-            })
-        }
-    }
-}
-
-fn layer_bytes(interner: &mut Interner, layer: Word, scratch: &mut Vec<u8>) -> usize {
-    let is_large = interner.set_len(layer) >= LARGE;
-    if is_large && let Some(bytes) = interner.facts(layer).bytes {
-        return bytes;
-    }
-    let mut bytes = 0;
-    for &item in interner.set_items(layer) {
-        scratch.clear();
-        put_word(scratch, interner, item);
-        bytes += scratch.len();
-    }
-    if is_large {
-        interner.facts(layer).bytes = Some(bytes);
-    }
-    bytes
 }

@@ -1,8 +1,9 @@
 //! Converts values from and to Python.
 
 use crate::values::interner::Interner;
-use crate::values::lattice::{NoCallbacks, Type, conform};
+use crate::values::lattice::{NoCallbacks, conform};
 use crate::values::scalar::{DATE, DECIMAL, FIRST_DAY, Scalar, UUID};
+use crate::values::types::Type;
 use crate::values::word::{Mixer, NONE, Value, Word, bool_word, handle_of};
 use hashbrown::hash_map::{Entry, HashMap};
 use pyo3::intern;

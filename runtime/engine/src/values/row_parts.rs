@@ -1,7 +1,7 @@
 //! The parts of rows, and their hashes. `runtime/evaluate/row_parts.py` defines them.
 
 use crate::values::interner::Interner;
-use crate::values::lattice::{Lattice, Type};
+use crate::values::types::{Lattice, Type};
 use crate::values::wire::{put_array, put_int, put_word};
 use crate::values::word::{NONE, Word};
 use blake2b_simd::Params;

@@ -6,8 +6,9 @@
 //! without an effect, and the reference decoder decides what to reject, and why.
 
 use crate::values::interner::Interner;
-use crate::values::lattice::{NoCallbacks, Type, conform};
+use crate::values::lattice::{NoCallbacks, conform};
 use crate::values::scalar::Scalar;
+use crate::values::types::Type;
 use crate::values::word::{NONE, Text, Value, Word, as_utf8, bool_word, handle_of};
 use std::ops::Range;
 
