@@ -4,6 +4,7 @@
 """
 
 import re
+from functools import cache
 from typing import Literal
 
 from bloomish.ir.errors import Message
@@ -27,16 +28,21 @@ _DAY = r"(?P<day>\d\d?)(?:st|nd|rd|th|\.)?"
 _MONTH = rf"(?P<month>{'|'.join(MONTHS)})\.?"
 _YEAR = r"(?P<year>\d{4})"
 _TIME = r"(?:,?\s+(?:at\s+)?(?P<time>.+))?"
-_IN_WORDS = [
-    re.compile(rf"{_WEEKDAY}{form}{_TIME}", re.ASCII | re.IGNORECASE)
-    for form in (
-        rf"{_DAY}[-/ ]?{_MONTH},?[-/ ]?{_YEAR}",
-        rf"{_MONTH}[-/ ]{_DAY},?[-/ ]{_YEAR}",
-        rf"{_YEAR}[-/ ]{_MONTH}[-/ ]{_DAY}",
-    )
-]
 _HELP = "write dates like 2030-01-31"
 First = Literal["day", "month"]
+
+
+@cache
+def _forms_in_words() -> list[re.Pattern[str]]:
+    """Compile the forms of a day.  At import, that would delay the start of each node."""
+    return [
+        re.compile(rf"{_WEEKDAY}{form}{_TIME}", re.ASCII | re.IGNORECASE)
+        for form in (
+            rf"{_DAY}[-/ ]?{_MONTH},?[-/ ]?{_YEAR}",
+            rf"{_MONTH}[-/ ]{_DAY},?[-/ ]{_YEAR}",
+            rf"{_YEAR}[-/ ]{_MONTH}[-/ ]{_DAY}",
+        )
+    ]
 
 
 class AmbiguousCell(ValueError):
@@ -92,7 +98,7 @@ def with_iso_day(cell: str, order: DayOrder | None = None) -> str:
     text = " ".join(cell.split())
     if found := _IN_NUMBERS.fullmatch(text):
         return _from_numbers(found, order or DayOrder()) or cell
-    for form in _IN_WORDS:
+    for form in _forms_in_words():
         if found := form.fullmatch(text):
             day = f"{found['year']}-{MONTHS[found['month'].lower()]:02}-{found['day']:0>2}"
             return f"{day} {found['time']}" if found["time"] else day

@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta, tzinfo
 from decimal import Decimal
+from functools import cache
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from bloomish.ir.errors import Message
@@ -29,16 +30,21 @@ _DAY = r"(?P<day>\d\d?)"
 _MONTH = rf"(?P<month>{'|'.join(MONTHS)})"
 _YEAR = r"(?P<year>\d{4})"
 _WEEKDAY = r"(?:(?:mon|tue|wed|thu|fri|sat|sun),?\s+)?"
-_FORMS = [
-    re.compile(form, re.ASCII | re.IGNORECASE)
-    for form in (
-        rf"{_YEAR}-(?P<month>\d\d)-{_DAY}(?:T|,?\s+){_CLOCK}{_ZONE}",
-        rf"(?P<mail>){_WEEKDAY}{_DAY}\s+{_MONTH}\s+{_YEAR}\s+{_CLOCK}{_ZONE}",
-        rf"\[?{_DAY}/{_MONTH}/{_YEAR}:{_CLOCK}{_ZONE}\]?",  # the logs of web servers
-        rf"{_WEEKDAY}{_MONTH}\s+{_DAY}\s+{_CLOCK}{_ZONE}\s+{_YEAR}",  # the command `date`
-        rf"{_WEEKDAY}{_MONTH}\s+{_DAY},?\s+{_YEAR},?\s+{_CLOCK}{_ZONE}",  # JavaScript
-    )
-]
+
+
+@cache
+def _forms() -> list[re.Pattern[str]]:
+    """Compile the forms of a time.  At import, that would delay the start of each node."""
+    return [
+        re.compile(form, re.ASCII | re.IGNORECASE)
+        for form in (
+            rf"{_YEAR}-(?P<month>\d\d)-{_DAY}(?:T|,?\s+){_CLOCK}{_ZONE}",
+            rf"(?P<mail>){_WEEKDAY}{_DAY}\s+{_MONTH}\s+{_YEAR}\s+{_CLOCK}{_ZONE}",
+            rf"\[?{_DAY}/{_MONTH}/{_YEAR}:{_CLOCK}{_ZONE}\]?",  # the logs of web servers
+            rf"{_WEEKDAY}{_MONTH}\s+{_DAY}\s+{_CLOCK}{_ZONE}\s+{_YEAR}",  # the command `date`
+            rf"{_WEEKDAY}{_MONTH}\s+{_DAY},?\s+{_YEAR},?\s+{_CLOCK}{_ZONE}",  # JavaScript
+        )
+    ]
 
 
 def parse_time_zone(name: str) -> tzinfo:
@@ -136,7 +142,7 @@ def _require_unambiguous(text: str, moment: datetime) -> datetime:
 def _parse_known_formats(text: str, day_order: DayOrder | None) -> datetime:
     with suppress(ValueError):
         return datetime.fromisoformat(text.upper())
-    for found in filter(None, (form.fullmatch(text) for form in _FORMS if len(text) < 100)):
+    for found in filter(None, (form.fullmatch(text) for form in _forms() if len(text) < 100)):
         zone = _parse_zone(found)
         with suppress(ValueError):
             return _local_datetime(found).replace(tzinfo=zone)
