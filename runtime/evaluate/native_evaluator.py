@@ -179,7 +179,6 @@ class NativeEvaluator:
     resend_stood: Callable[..., tuple[int, int]]
     next_resend: Callable[[], float | None]
     set_absorbed: Callable[[str, Set[str], bool], None]
-    limit_rows: Callable[[Sequence[RowLimit]], None]
     keep_to_itself: Callable[[], None]
     keep_only: Callable[[Set[str]], None]
     save_memory: Callable[[int, bool], None]
@@ -235,10 +234,14 @@ class NativeEvaluator:
             "set_arrivals", "frames", "sends", "resend", "resend_stood", "keep_to_itself",
             "hide", "contents", "count", "fingerprint", "snapshot", "take_questions",
             "keep_only", "save_memory", "index_in_advance", "unbuilt_indexes",
-            "set_absorbed", "resend_absorbed", "next_resend", "limit_rows",
+            "set_absorbed", "resend_absorbed", "next_resend",
         ):  # fmt: skip
             setattr(self, method, getattr(self.engine, method))
         self.engine.wake_after(waking)
+
+    def limit_rows(self, limits: Sequence[RowLimit]) -> None:
+        """See `Evaluator`."""
+        self.engine.limit_rows(limits)
 
     def select(self, selections: Sequence[Selection], work: int = 0) -> list[Iterator[list[Row]]]:
         """For each selection, return an iterator over batches of rows, or raise SelectionTooBig."""

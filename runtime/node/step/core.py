@@ -269,7 +269,8 @@ class Core:
             program, evaluator, config.recovery_rules, self.replica.logs, config.note
         )
         self.catch_up = CatchUp(evaluator, config.sharing, stream)
-        evaluator.limit_rows(growth_limits(program, config.sharing))
+        if limits := growth_limits(program, config.sharing):
+            evaluator.limit_rows(limits)
         self.clock_steps = ClockJumpDetector(evaluator)
         self.policy = self._make_policy(program)
         self.tick_number = 0

@@ -109,6 +109,7 @@ def test_a_running_node_refuses_a_set_beyond_a_frame_and_sends_the_rest_again(so
                     await writer.insert("add", [(0, "3" * 5_000_000)])
                 await writer.insert("add", [(0, "small")])
             cluster.kill("reader-0")
+            await cluster.wait_for("dead", "reader-0")
             await cluster.restart("reader-0")
             async with cluster.connect("reader-0") as reader, asyncio.timeout(60):
                 while await reader.contents("sizes") != [(0, 4)]:
