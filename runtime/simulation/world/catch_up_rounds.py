@@ -2,7 +2,8 @@
 
 Real nodes always compare their shared tables.  Simulated ones begin to do so when a node of their
 role joins, or has lost its disk.  Otherwise the rounds would repair gossip that the rules get
-wrong.
+wrong.  In a coordinated cluster, they also begin when a restart has emptied a table that no rule
+sends again.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -41,10 +42,18 @@ def _mirrors(node: SimulatedNode) -> frozenset[str]:
     return frozenset(table.mirror for table in node.sharing.tables if table.mirror)
 
 
+def _forgets_rows(node: SimulatedNode) -> bool:
+    """Return whether a restart empties a table whose rows only a fetch brings back."""
+    durable = {one.name for one in node.member.program.collections if one.durable}
+    tables = node.sharing.tables
+    return any(one.is_merged and not one.mirror and one.name not in durable for one in tables)
+
+
 class CatchUpRounds:
     """The exchanges of all nodes of one world."""
 
-    def __init__(self, world: ComparingWorld, actions: WorldActions) -> None:
+    def __init__(self, world: ComparingWorld, actions: WorldActions, is_coordinated: bool) -> None:
+        self._is_coordinated = is_coordinated
         self._actions = actions
         self._world = world
         self._comparing = set[str]()
@@ -56,17 +65,18 @@ class CatchUpRounds:
         self._next: dict[str, int] = {}
 
     def on_start(self, node: SimulatedNode, has_lost_disk: bool) -> None:
-        """Begin the rounds of a node that starts, and those of its role if its disk is empty."""
+        """Begin the rounds of a node that starts, and those of its role if it lacks rows."""
         if not any(table.is_merged for table in node.sharing.tables):
             return
         if has_lost_disk:
             self._lost.add(node.name)
             self._told.discard(node.name)
-        for name in node.sharing.peers if has_lost_disk else ():
+        is_empty = has_lost_disk or (self._is_coordinated and _forgets_rows(node))
+        for name in node.sharing.peers if is_empty else ():
             if name not in self._comparing:
                 self._comparing.add(name)
                 self._start(self._world.nodes[name], None)
-        if has_lost_disk or node.name in self._comparing:
+        if is_empty or node.name in self._comparing:
             self._comparing.add(node.name)
             self._held[node.name] = []
             node.core.catch_up.unechoed = _mirrors(node)

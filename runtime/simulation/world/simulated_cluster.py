@@ -162,12 +162,12 @@ class SimulatedCluster:
     def nodes_that_catch_up(self) -> tuple[str, ...]:
         """The nodes that may begin late or lose their disks, because peers have all they store.
 
-        There are none if the program promises more than convergence, or if a plan has changed it.
+        There are none if the program promises more than convergence, or if a protocol stores rows.
         A row that only the lost disk had may break such a promise.
         """
         promises = [*self.collections("invariant", "eventually")]
         promises += (one for one in self.collections("table", "scratch") if one[1].name == POST)
-        if promises or self.judge or (self.original and self.original.is_changed):
+        if promises or self.judge:
             return ()
 
         def catches_up(member: ClusterMember) -> bool:

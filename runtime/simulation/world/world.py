@@ -182,7 +182,9 @@ class World:
         self._resend_pause: dict[str, int] = {}
         self._last_resent: dict[str, object] = {}
         actions = self._reachable_nodes, self._send_frames, self._merge_fetched_rows, self._deliver
-        self._catch_up = CatchUpRounds(self, WorldActions(*actions))
+        self._catch_up = CatchUpRounds(
+            self, WorldActions(*actions), self.cluster.original is not None
+        )
         self._absorbing = AbsorbingLinks(self.nodes, self._catch_up)
         self._joining = set[str]()
         """The nodes that are no part of the cluster yet."""

@@ -5,6 +5,8 @@ import pytest
 from bloomish.runtime.node.catch_up.exchange import CatchUp
 from bloomish.runtime.simulation.coordinated.load_with_original import load_with_original
 from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
+from bloomish.runtime.simulation.random.fault_rates import PRESETS
+from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.targets.target_spec import TargetSpec
 
@@ -80,3 +82,14 @@ def test_it_objects_to_a_wrong_row_after_a_fetch(run):
     world.insert(C, "add", [("oil",)])
     world.run(world.now + SECOND)
     assert ("lost:", C) in {(one.kind, one.node) for one in world.violations}
+
+
+def test_joins_and_lost_disks_are_default_faults_if_the_plan_stores_nothing_else(tmp_path):
+    file = tmp_path / f"{tmp_path.name}.py"
+    file.write_text(SOURCE)
+    cluster = load_with_original(TargetSpec(str(file), coordinate=True))
+    assert cluster.original.is_changed
+    settings = SimulationSettings(cluster, PRESETS["default"])
+    results = [run_seed(settings, seed) for seed in range(40)]
+    assert not [violation for result in results for violation in result.violations]
+    assert {"join", "losedisk"} <= {fault.kind for result in results for fault in result.schedule}
