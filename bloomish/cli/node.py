@@ -64,7 +64,7 @@ FOLDER = click.Path(file_okay=False, path_type=Path)
     envvar="BLOOMISH_WAIT_FOR_FOUNDING",
     help="If all replicas have empty folders, wait for `bloomish found` or `restore --send`. That "
     "is the default for a replica with --data. A node without a log waits until all its peers "
-    "answer.",
+    "answer, and no replica waits any more.",
 )
 @click.option(
     "--listen",

@@ -104,8 +104,9 @@ def disk_loss_fix(name: str) -> str:
 class DiskHandshake:
     """What one node knows about its own disk and those of its peers.
 
-    With `waits`, a node with an empty disk begins only when all peers have answered.  Until then,
-    it takes the store of a restore that has the same `version` of the program.
+    With `waits`, a node with an empty disk begins only when all peers have answered, and no replica
+    waits for its founding.  Until then, it takes the store of a restore that has the same `version`
+    of the program.
     """
 
     def __init__(
@@ -156,6 +157,8 @@ class DiskHandshake:
         greets = store is not None and not has_log and (self._is_guarded or bool(needs.rosters))
         self._silent = self._peers if greets or self._waits or context.primary else []
         """The peers that this node has yet to greet."""
+        self._unfounded: set[str] = set()
+        """Those of them that have answered, but wait for the founding of their log."""
         self._other_rosters = ""
         """How the rosters of a peer have differed from this node's."""
 
@@ -200,8 +203,10 @@ class DiskHandshake:
     def why_not_ready(self) -> str:
         """Return why this node should get no requests now, or ""."""
         if self._waits and not self._lost:
+            if not (silent := [peer for peer in self._silent if peer not in self._unfounded]):
+                return f"this node has an empty disk, and waits with {', '.join(self._silent)}"
             return (
-                f"this node has an empty disk, and has no answer from {', '.join(self._silent)}\n"
+                f"this node has an empty disk, and has no answer from {', '.join(silent)}\n"
                 "  help: start all nodes; they may know an earlier disk of this one"
             )
         return self.refusal_reason
@@ -336,21 +341,26 @@ class DiskHandshake:
         return False
 
     async def _shake_hands_with(self, peers: Sequence[str]) -> list[str]:
-        """Shake hands with some peers.  Return those that have not answered."""
+        """Shake hands with some peers.  Return those that must be asked again."""
         if not peers:
             return []
         from bloomish.runtime.client.store_download import (  # takes long to import
             request_if_supported,
         )
 
-        async def exchange(node: RemoteNode) -> None:
+        async def exchange(node: RemoteNode) -> bool:
             own = self._context.address
             peer = node.address
             fields = self.handshake_fields(peer)
             self.on_handshake(peer, await request_if_supported(node, "greet", own, fields))
+            # A restore of its log needs this disk empty, too.
+            return self.waiting.is_on and (
+                await request_if_supported(node, "beginning", "state") == "waiting"
+            )
 
-        answered = await ask_all_nodes(self._context, peers, exchange)
-        return [peer for peer in peers if peer not in answered]
+        is_waiting = await ask_all_nodes(self._context, peers, exchange)
+        self._unfounded = {peer for peer, waits in is_waiting.items() if waits}
+        return [peer for peer in peers if is_waiting.get(peer, True)]
 
     # -- the life cycle of a node
 

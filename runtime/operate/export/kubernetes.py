@@ -156,8 +156,9 @@ def kubernetes_files(
         sources.append(export.add_source("configMap", f"program-{_digest(modules)}", modules))
     if others:
         sources.append(export.add_source("secret", f"files-{_digest(others)}", others))
+    is_founded = any(needs_founding(written, role) for role in running)
     for role in running:
-        waits = needs_founding(written, role)
+        waits = needs_founding(written, role) or (is_founded and role.durable)  # for a restore
         export.add(_service_name(role), _role_manifest(role, file, image, sources, memory, waits))
     client = {"cluster.toml": replace(inside, tls=file.tls and ".").text()}
     if file.tls:

@@ -12,6 +12,7 @@ from urllib.request import Request, urlopen
 import pytest
 
 from benchmarks.embedded import free_ports
+from bloomish import connect
 from bloomish.cli.main import run
 from bloomish.cli.node import WAY_BACK
 from bloomish.ir.errors import HELP
@@ -20,6 +21,7 @@ from bloomish.runtime.node.status.rolling_restart import RolloutGate
 from bloomish.runtime.operate import bootstrap
 from bloomish.runtime.operate.export.auxiliary_pods import TOKEN
 from tests.runtime.node.status.test_health import A, B, C, D, status
+from tests.runtime.operate.migration.test_migrate import NAMES, SERVERS, SOURCE, WEB
 from tests.waiting import until
 
 GUESTS = """
@@ -214,3 +216,28 @@ def test_pods_that_were_taken_from_under_the_log_stop_rollouts_and_drains(pods):
     text, fix = rollout.reason_to_wait(five[A]).split(HELP)
     assert text.endswith(f"deleted from the cluster file: {D}, replica-4")
     assert assess_health(five).findings[0].fix == fix
+
+
+@pytest.mark.slow
+def test_a_node_without_a_log_waits_with_the_replicas_for_a_restore(tmp_path, capsys, monkeypatch):
+    def add(digit, expected):
+        with connect(WEB, cluster=tmp_path / "cluster.toml", timeout=60) as web:
+            web.insert("add", [(1, digit)])
+        for name in SERVERS:
+            with connect(name, cluster=tmp_path / "cluster.toml", timeout=60) as server:
+                until(lambda: dict(server.contents("digits"))[1] == expected)
+
+    backup = tmp_path / "backup"
+    with Pods(tmp_path, capsys, monkeypatch, SOURCE, NAMES, "coordinate = true\n") as pods:
+        monkeypatch.setenv("BLOOMISH_WAIT_FOR_FOUNDING", "1")
+        pods.start(*NAMES)
+        assert pods.run("found") == (0, "founded\n")
+        add(1, 1)
+        assert pods.run("backup", backup, "--all-nodes")[0] == 0
+        add(2, 12)
+        pods.lose(*NAMES)
+        pods.says(f"{WEB}: this node has an empty disk, and waits with {', '.join(SERVERS)}")
+        ended, said = pods.run("restore", backup, "--send")
+        assert ended == 0, said
+        add(3, 13)
+        pods.says("\nhealthy")
