@@ -7,6 +7,8 @@ from bloomish import ir
 from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.ir.kept_state import serial_queues
 from bloomish.runtime.node.replica.inserted_mechanisms import (
+    commit_paths,
+    commit_roles,
     deduplicated_channels,
     dropped_coordination,
     is_users,
@@ -19,12 +21,12 @@ from bloomish.runtime.store.window_compatibility import changed_windows, has_sam
 
 ROLLS = "restart one node after the other"
 RECEIVERS_FIRST = "restart the receivers first"
+COORDINATOR_FIRST = "restart the receivers first, and among them the coordinator first"
 WHILE_IDLE = "stop all nodes while the cluster is idle"
 KEPT = "only a new cluster lacks it; nodes with a store keep it"
 SPLIT = "these rows may now take effect without the other parts, also at nodes with a store"
 MOVE = "stop all nodes, and migrate the cluster"
 DRAIN = "stop all input, let the old rules empty the queue, and then stop all nodes"
-REORDER = "write new features after the earlier ones, or " + MOVE
 REPLAY = "insert the stream again, into a new cluster"
 COMMIT = "atomic commit for "
 ORDER = "an order for "
@@ -40,7 +42,7 @@ class MechanismChange(NamedTuple):
 
     @property
     def can_roll(self) -> bool:
-        return self.how in (ROLLS, RECEIVERS_FIRST, KEPT, SPLIT)
+        return self.how in (ROLLS, RECEIVERS_FIRST, COORDINATOR_FIRST, KEPT, SPLIT)
 
     def __str__(self) -> str:
         return f"{self.role}: {self.what}: {self.how}"
@@ -56,8 +58,11 @@ def mechanism_changes(
     before, fresh, after = (_mechanisms(role, program) for program in (old, new, stored))
     known = {collection.wire or collection.name for collection in old.collections}
     known |= stored_mechanisms(old, f"{role}-0").commands
+    joining = {COMMIT + label for label in _parts_of_stored_commits(old, stored) - known}
     for what, how in after.items():
-        if what not in before:
+        if what in joining - before.keys():
+            yield MechanismChange(role, f"+ {what}", COORDINATOR_FIRST)
+        elif what not in before:
             label = what.partition(DELIVERY)[2] or what.partition(ORDER)[2]
             is_new_channel = label and label not in known
             yield MechanismChange(role, f"+ {what}", RECEIVERS_FIRST if is_new_channel else how)
@@ -81,6 +86,15 @@ def mechanism_changes(
         yield MechanismChange(role, f"{sign} waits for windows or rounds", how)
 
 
+def _parts_of_stored_commits(old: ir.Program, new: ir.Program) -> set[str]:
+    """Return the parts that `new` gives to a commit which `old` has, with the same roles."""
+    before, after = commit_paths(old), commit_paths(new)
+    if commit_roles(old) != commit_roles(new):
+        return set()
+    stored = {path for label, path in before.items() if after.get(label) == path}
+    return {label for label, path in after.items() if path in stored}
+
+
 def _further_queues(
     role: str, old: ir.Program, new: ir.Program, known: set[str]
 ) -> Iterator[MechanismChange]:
@@ -100,7 +114,7 @@ def _moves(role: str, old: ir.Program, new: ir.Program) -> Iterator[MechanismCha
     moved = {label for label, path in before.items() if after.get(label, path) != path}
     for label in sorted(moved | refused):
         what = f"~ {label} moves to another {'queue' if label in moved else 'commit'}"
-        yield MechanismChange(role, what, REORDER if refused else DRAIN)
+        yield MechanismChange(role, what, MOVE if refused else DRAIN)
 
 
 def _mechanisms(role: str, program: ir.Program) -> dict[str, str]:

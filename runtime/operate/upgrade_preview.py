@@ -16,6 +16,8 @@ from tempfile import TemporaryDirectory
 from zipfile import BadZipFile, ZipFile
 
 from bloomish import ir
+from bloomish.analysis.coordination.editing.steps import steps_of
+from bloomish.analysis.coordination.plan.saved_plan import places_of
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import load_target, load_with_stored_plan
 from bloomish.analysis.plan_gaps import added_gaps, gap_name, plan_gaps
@@ -48,6 +50,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     stored_mechanisms,
     transaction_parts,
 )
+from bloomish.runtime.node.replica.plan_record import recorded_plan
 from bloomish.runtime.node.replica.program_versions import (
     OURS,
     Version,
@@ -84,7 +87,7 @@ from bloomish.runtime.operate.backup_files import (
 from bloomish.runtime.operate.cluster.command_client import as_client
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster_choices import with_mode_of_backup, with_running_mode
-from bloomish.runtime.operate.mechanism_changes import REORDER, mechanism_changes
+from bloomish.runtime.operate.mechanism_changes import MOVE, mechanism_changes
 from bloomish.runtime.operate.migrated_task_keys import rekeyed_tasks
 from bloomish.runtime.operate.restart_order import NewChannel, new_channels, restart_order
 from bloomish.runtime.store.errors import StoreError
@@ -221,13 +224,16 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
         if stores is None:
             source = Path(old.rpartition(":")[0] or old)
             with modules_beside(source) if source.is_file() else nullcontext():
-                earlier = _versions_of(load_target(replace(target, text=old)))
-            parts = StoredPlan(parts=transaction_parts(one.program for one in earlier.values()))
+                earlier = _versions_of(planned := load_target(replace(target, text=old)))
+            noted = StoredPlan(
+                parts=transaction_parts(one.program for one in earlier.values()),
+                places=places_of(steps_of(planned.cluster) if planned.cluster else ()),
+            )
             for role, version in earlier.items():
                 old_program = version.program
                 successor = _successor_version(role, new, old)
                 successor = _compare_mechanisms(
-                    found, target, role, old_program, successor, parts, sources
+                    found, target, role, old_program, successor, noted, sources
                 )
                 channels += new_channels(role, old_program, sources)
                 _compare_programs(found, old_program, successor, None)
@@ -240,6 +246,8 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
             node = saved_note(store, "node")
             version = _successor_version(role_name(node), new, old)
             noted = recorded_choices(store)
+            if record := recorded_plan(copy):
+                noted = replace(noted, places=places_of(record.steps))
             version = _compare_mechanisms(
                 found, target, role_name(node), program, version, noted, sources
             )
@@ -377,7 +385,7 @@ def _compare_mechanisms(
         _extend_unique(found.notes, [note])
     if moved := moved_commands(old, stored.program):
         problem = f"the new rules give {', '.join(sorted(moved))} to another queue or commit"
-        _extend_unique(found.refused, [Message(problem, REORDER)])
+        _extend_unique(found.refused, [Message(problem, MOVE)])
     changes = [*mechanism_changes(role, old, new.program, stored.program)]
     _extend_unique(found.mechanisms, map(str, changes))
     found.can_roll &= all(change.can_roll for change in changes)

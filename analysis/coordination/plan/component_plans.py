@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, field, replace
 from functools import partial
+from math import inf
 
 import networkx as nx
 
@@ -56,7 +57,7 @@ def joined_plans(
     That is so if it has one component, or if a step of one component would change another.  Rounds
     and quiescence do that, because they wait for the end of all input.
     """
-    groups = plan_components(source)
+    groups = sorted(plan_components(source), key=partial(_stored_place, request.kept))
     groups = _united(groups, [_stored_orders(one, request.kept) for one in groups])
     if len(groups) == 1:
         return None
@@ -93,6 +94,10 @@ def _inputs_that_end_together(graph: DependencyGraph) -> Iterator[list[str]]:
                 if {column.name for column in one.columns}.issuperset(line.key)
             ]
     yield streams
+
+
+def _stored_place(kept: StoredPlan, component: Component) -> float:
+    return min((kept.places.get(id, inf) for id in component.own), default=inf)
 
 
 def _stored_orders(component: Component, kept: StoredPlan) -> set[str]:

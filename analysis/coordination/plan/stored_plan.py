@@ -39,6 +39,9 @@ class StoredPlan:
     queue_paths: Mapping[str, str] = field(default_factory=dict)
     """For "ROLE LABEL": the path of the queue that takes these rows at that role.  This is only
     set if a new plan would move a command.  It then takes the place of `queues`."""
+    places: Mapping[str, int] = field(default_factory=dict)
+    """For the id of a collection: the first step that was about it.  Components are planned in this
+    order, and new ones last, because the numbers in paths such as `commit2` follow that order."""
 
     def as_data(self) -> dict[str, Any]:
         """Return the choices as JSON data, without those that are empty."""
@@ -67,7 +70,9 @@ class StoredPlan:
                     found[name] = value
                 case (frozenset(), [*_]) if all(isinstance(item, str) for item in value):
                     found[name] = frozenset(value)
-                case (dict(), dict()) if all(isinstance(item, str) for item in value.values()):
+                case (dict(), dict()) if all(
+                    isinstance(item, int if name == "places" else str) for item in value.values()
+                ):
                     found[name] = value
                 case _:
                     raise ValueError(f"the choice {name!r} is not known")

@@ -8,10 +8,13 @@
 """
 
 import logging
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
 from bloomish import ir
+from bloomish.analysis.coordination.plan.saved_plan import places_of
+from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
     CannotBeCoordinated,
     load_target,
@@ -34,6 +37,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
 )
 from bloomish.runtime.node.replica.plan_record import PlanRecord, recorded_plan
 from bloomish.runtime.node.replica.program_versions import Version, planned_version
+from bloomish.runtime.node.replica.recorded_choices import in_stored_order
 from bloomish.runtime.node.replica.stored_plan import with_stored_plan
 from bloomish.runtime.node.replica.stored_rules import find_stored_rules, own_rules
 from bloomish.runtime.store.errors import MIGRATE, StoreError
@@ -53,11 +57,13 @@ def load_node_program(
     For a member of a group, the program is the storage program.
     """
     data = data if file.spec.coordinate else None
+    places: dict[str, int] = {}
     try:
         if data and (record := recorded_plan(path := data / f"{name}.sqlite")):
             if record.is_for(plain := load(file.spec.text), file.spec):
                 return replay(record, plain, file, name, path)
-        return for_process(*_plan_anew(file, name, data), name)
+            places = places_of(record.steps)
+        return for_process(*_plan_anew(file, name, data, places), name)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
 
@@ -100,17 +106,22 @@ def _fits(saved: ir.Program, program: ir.Program) -> bool:
     )
 
 
-def _plan_anew(file: ClusterFile, name: str, data: Path | None) -> tuple[Roles, Version]:
+def _plan_anew(
+    file: ClusterFile, name: str, data: Path | None, places: Mapping[str, int]
+) -> tuple[Roles, Version]:
     refusal = None
+    kept = StoredPlan()
     try:
-        target = load_validated_target(load_target(file.spec))
+        fresh = load_validated_target(load_target(file.spec))
+        if (target := in_stored_order(fresh, places)) is not fresh:
+            kept = StoredPlan(places=places)
     except CannotBeCoordinated as error:  # the store may have a plan all the same
         target = load(file.spec.text)
         refusal = error
     declared = target_roles(target, tuple(file.nodes))
     node = declared.node_of_process(name)
     parts = transaction_parts(other.program for other in declared.roles)
-    version = newest = replace(planned_version(declared, node), cluster_parts=parts)
+    version = newest = replace(planned_version(declared, node), cluster_parts=parts, kept=kept)
     for role in declared.roles:
         require_replicable(role)
     if faults := "; ".join(split_faults(target)):  # `migrate` would take the plan file, too

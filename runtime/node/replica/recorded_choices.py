@@ -8,11 +8,16 @@ A second note has the gaps of the plan, so that `check --against` can tell which
 """
 
 import json
+import re
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
+from math import inf
 from pathlib import Path
 
 from bloomish import ir
+from bloomish.analysis.coordination.editing.steps import steps_of
+from bloomish.analysis.coordination.plan.saved_plan import places_of
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
     CannotBeCoordinated,
@@ -98,6 +103,27 @@ def _note(path: Path, name: str) -> str:
     return saved_note(path, name, is_alone=not path.with_name(f"{path.name}-wal").exists())
 
 
+def in_stored_order(fresh: Target, places: Mapping[str, int]) -> Target:
+    """Return the plan of a new cluster, or one in which no added feature takes a stored path."""
+    if not places or fresh.cluster is None:
+        return fresh
+    order = [*places_of(steps_of(fresh.cluster))]
+    if order == sorted(order, key=lambda id: places.get(id, inf)) or not _has_numbered_paths(fresh):
+        return fresh
+    ordered = load_with_stored_plan(fresh.spec, StoredPlan(places=places))
+    return fresh if ordered is None or _contents(ordered) == _contents(fresh) else ordered
+
+
+def _has_numbered_paths(target: Target) -> bool:
+    collections = (one for compiled in target.programs for one in compiled.program.collections)
+    return any(re.match(r"\w+\d\w*\.", one.name) for one in collections)
+
+
+def _contents(target: Target) -> list[set[object]]:
+    programs = (compiled.program for compiled in target.programs)
+    return [{*program.collections, *program.rules} for program in programs]
+
+
 def load_if_choices_differ(spec: TargetSpec, kept: StoredPlan) -> Target | None:
     """Load a target with some choices, if a new cluster would lack one of them.
 
@@ -106,13 +132,14 @@ def load_if_choices_differ(spec: TargetSpec, kept: StoredPlan) -> Target | None:
     if not spec.coordinate or spec.mechanism or kept == StoredPlan():
         return None
     with suppress(CannotBeCoordinated):  # the stored choices may have a plan all the same
-        fresh = {role.name: role.program for role in target_roles(load_target(spec)).roles}
+        target = in_stored_order(new := load_target(spec), kept.places)
+        fresh = {role.name: role.program for role in target_roles(target).roles}
         is_noted = kept.unvoted or kept.takes_first_windows or kept.has_eager_lookups
         is_split = any(
             (kept.commands - kept.whole) & packed_channels(one) for one in fresh.values()
         )
         if not (is_noted or is_split or kept.queue_paths) and has_choices(fresh, kept):
-            return None
+            return None if target is new else target
         if not kept.logs:  # a commit may replace a queue
             kept = replace(
                 kept, commands=kept.commands.difference(*map(commit_texts, fresh.values()))

@@ -12,8 +12,9 @@ nodes without a store.  But only an edit or `migrate` adds a log, because copies
 channel becomes a part of transactions, senders may still have rows of that channel on their disks.
 So the receiver still takes these, each as a transaction of its own.
 
-A new plan numbers its queues by the order of the features.  A node leaves each stored command in
-its queue instead.  If only the numbers then differ from a new cluster, the node says nothing.
+A new plan numbers its mechanisms by the order of the features, so an edit plans the stored features
+first: see `StoredPlan.places`.  A node also leaves each stored command in its queue if another
+queue ends.  If only the numbers then differ from a new cluster, the node says nothing.
 """
 
 import logging
@@ -90,12 +91,15 @@ def with_stored_plan(
     if has_answers:
         is_refused, gone = True, {"its transactions and votes, until you answer the questions"}
     version: Version | None = newest
+    order = StoredPlan(places=newest.kept.places)
     if is_refused:
         version = None
     elif gone:
-        version = plan_like_stored(saved, newest.program, file, name, parts)
+        version = plan_like_stored(
+            saved, newest.program, file, name, order | StoredPlan(parts=parts)
+        )
     elif channels_replaced_by_parts(saved, newest.program):
-        version = plan_like_stored(saved, newest.program, file, name) or newest
+        version = plan_like_stored(saved, newest.program, file, name, order) or newest
     record, source = recorded_plan(path), source_of(file, name)
     if version and predates_records(path) and was_derived_from(saved, source):
         if unlike := _unlike_peers(saved, version.program, source, file):
@@ -121,7 +125,7 @@ def with_stored_plan(
                 raise StoreError(
                     f"{name} cannot start: the new rules give {', '.join(sorted(moved))} to "
                     "another queue or commit, so rows that wait in the stored one would be lost",
-                    fix="write new features after the earlier ones, or " + MIGRATE,
+                    fix=MIGRATE,
                 )
             return newest  # `open_version` reports what does not fit
         kept = stored_mechanisms(saved, name) | StoredPlan(parts=parts)
@@ -201,15 +205,15 @@ def plan_like_stored(
     newest: ir.Program,
     file: ClusterFile,
     name: str,
-    parts: frozenset[str] = frozenset(),
+    noted: StoredPlan,
 ) -> Version | None:
     """Plan a node's program with the coordination of `saved`.  Return None if some is lost.
 
-    `parts` has the parts of transactions at all roles.  The version's remark has the faults of
-    this plan.
+    `noted` has the choices that are about all roles.  The version's remark has the faults of this
+    plan.
     """
     stored_plan = replace(
-        stored_mechanisms(saved, name) | StoredPlan(parts=parts),
+        stored_mechanisms(saved, name) | noted,
         unvoted=channels_replaced_by_parts(saved, newest),
     )
     if not stored_plan.logs:

@@ -100,7 +100,8 @@ class NodeChoices:
         is_receiver = role_name(node) in plan.logs or bool(plan.parts)
         closed = carried - read_channels(program) if is_receiver else frozenset[str]()
         kept = replace(version.kept, unvoted=frozenset())
-        is_kept = version.has_own_rules or version.kept != StoredPlan()
+        # All roles have the same places, so the record of any of them serves an empty disk.
+        is_kept = version.has_own_rules or replace(version.kept, places={}) != StoredPlan()
         direct = frozenset(sent - carried)
         seals = version.seals * plan.has_seal
         locks = lock_editions(program)

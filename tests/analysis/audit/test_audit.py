@@ -455,7 +455,7 @@ def test_a_start_warns_also_from_the_cache_and_with_a_stored_plan(likes):
 def test_a_node_with_a_stored_plan_knows_its_open_needs(likes):
     file = SimpleNamespace(spec=TargetSpec(likes, True), nodes=["server-0", "server-1", "phone-0"])
     saved = as_deployment(likes).deployment.roles[0].program
-    assert OWN_ADDRESS in plan_like_stored(saved, saved, file, "server-0", frozenset()).gaps[-1]
+    assert OWN_ADDRESS in plan_like_stored(saved, saved, file, "server-0", StoredPlan()).gaps[-1]
 
 
 def test_two_rules_may_share_the_forwarding_of_a_write():

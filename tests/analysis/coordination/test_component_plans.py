@@ -10,10 +10,9 @@ from bloomish.analysis.coordination.plan.plan_application import apply_plan
 from bloomish.analysis.coordination.plan.plan_in_progress import analyse_deployment
 from bloomish.analysis.coordination.plan.saved_plan import SavedPlan
 from bloomish.analysis.load_with_coordination import plan_to_save
-from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.inserted_mechanisms import (
-    durable_modules,
+    commit_paths,
     queue_paths,
     transaction_parts,
 )
@@ -186,8 +185,6 @@ def test_a_node_does_without_a_removed_transaction(node, tmp_path):
     assert queue_paths(edited) == queue_paths(stored)
 
 
-@pytest.mark.campaign
-def test_a_node_refuses_to_give_a_part_to_another_commit(tmp_path):
-    with pytest.raises(BloomishError, match="to another queue or commit"):
-        stored_and_edited(tmp_path, "pay1 pay2 hold save", "pay2 pay1 hold save")
-    assert durable_modules(saved_program(tmp_path / "server-0.sqlite")) >= {"commit", "commit2"}
+def test_a_part_stays_in_its_commit_when_features_change_places(tmp_path):
+    stored, edited = map(commit_paths, stored_and_edited(tmp_path, "pay1 pay2", "pay2 pay1"))
+    assert stored == edited == {"Wire.pay1": "commit", "Wire.pay2": "commit2"}

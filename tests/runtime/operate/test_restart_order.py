@@ -136,9 +136,10 @@ def test_joined_queues_must_be_empty(check):
     assert "cannot roll" in said and "refused" not in said
 
 
-def test_a_transaction_before_the_others_is_refused(check):
+def test_a_transaction_before_the_others_moves_none(check):
     said = check({"b": PAY}, {"a": PAY, "b": PAY}, "--coordinate")
-    assert "Wire.b_out moves to another commit" in said and "is not safe" in said, said
+    assert "+ atomic commit for Wire.a_out: stop all nodes" in said, said
+    assert "Wire.b_out" not in said and "the upgrade is safe" in said, said
 
 
 @pytest.mark.parametrize("names", ["a", "ab"])
