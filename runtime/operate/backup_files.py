@@ -17,6 +17,7 @@ from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.import_checks import require_complete_export
+from bloomish.runtime.operate.migration.seal_conversion import with_converted_seals
 from bloomish.runtime.store.errors import DiskProblem, StoreDamaged, StoreError
 from bloomish.runtime.store.export_import import import_rows
 from bloomish.runtime.store.online_copy import ENDINGS
@@ -187,7 +188,9 @@ def open_backup(
     is_export = not copy.exists()
     with suppress_marker_warning():
         if is_export:
-            import_rows(copy, version.program, TABLES, file_lines(backup), is_backup=True)
+            warn = logging.getLogger("bloomish.coordination").warning
+            lines = with_converted_seals(file_lines(backup), version.program, warn)
+            import_rows(copy, version.program, TABLES, lines, is_backup=True)
             require_complete_export(file_lines(backup), version.program, backup)
         source = saved_note(copy, "node")
         copied_notes = {name: saved_note(copy, name) for name in (PROGRAM, RELEASE) if as_written}

@@ -11,6 +11,11 @@ from bloomish import BloomishError
 from bloomish.analysis.coordination.editing.steps import steps_of
 from bloomish.analysis.load_with_coordination import has_applied_saved_plan, load_target
 from bloomish.cli.main import run
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.replica.node_plan import load_node_program
+from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.operate.backup_files import open_backup
+from bloomish.runtime.store.export_import import export_rows
 from bloomish.targets.target_spec import TargetSpec
 from tests.operations.cashbook import until
 from tests.releases.old_folders import HEADER, recorded_cluster
@@ -268,6 +273,21 @@ def test_the_old_exports_of_a_seal_get_the_declared_end(tmp_path, monkeypatch):
         site.nodes["web-0"].insert("over", [(1,), (2,)])
         has_rows(site.nodes["server-0"], "results", [(1,)])
         assert "plan" not in status_of(site)
+
+
+def test_a_restore_converts_the_rows_of_a_seal_as_an_import_does(tmp_path, monkeypatch):
+    with ignored_end.site(tmp_path) as site:
+        import_exports(site, monkeypatch)
+        file = ClusterFile.read(site.file)
+        for name in NAMES:
+            version = load_node_program(file, name)[1]
+            imported = site.folder / name / f"{name}.sqlite"
+            with open_backup(
+                restored := tmp_path / imported.name, site.folder / f"{name}.jsonl", version
+            ):
+                pass
+            rows = [{*export_rows(store, TABLES)} for store in (imported, restored)]
+            assert rows[0] == rows[1] and any("seal_vetoed." in line for line in rows[0])
 
 
 def start_alone(old):

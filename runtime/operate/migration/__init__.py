@@ -8,6 +8,6 @@ It works on copies, and the new folder appears as a whole.  So a crash leaves on
 - `drain.py`: runs the copies until their logs, queues, commits and channels are empty.
 - `held_rows.py`: tells the rows that a mechanism still holds from its bookkeeping.
 - `table_conversion.py`: the tables of a drained node under another plan.
-- `seal_conversion.py`: the rows of a seal, also for `data import`.
+- `seal_conversion.py`: the rows of a seal, also for `data import` and `restore`.
 - `differing_copies.py`: compares the tables that a new log takes for equal.
 """
