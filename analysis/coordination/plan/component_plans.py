@@ -39,8 +39,6 @@ from bloomish.ir.memoization import release_finished_work
 from bloomish.notation.cluster import CompiledCluster
 
 Planner = Callable[[CompiledCluster, PlanRequest], Coordinated]
-ENDING_STEPS = frozenset({"seals", "ignored end"})
-"""The steps that may declare `seal.end`.  A wait for quiescence may do so, too."""
 
 
 def plan_components(source: CompiledCluster) -> list[Component]:
@@ -66,8 +64,8 @@ def joined_plans(
         alone = parts = plans.of(groups)
         while len(fewer := _united(groups, _shared_needs(parts))) < len(groups):
             parts = plans.of(groups := fewer)
-        if any(_has_step(part, {"seals"}) for part in parts):  # no wait can follow a seal
-            parts = sorted(parts, key=lambda part: not _has_step(part, {"waits"}))
+        if any(_has_step(part, "seals") for part in parts):  # no wait can follow a seal
+            parts = sorted(parts, key=lambda part: not _has_step(part, "waits"))
         deployed = plans.deployment_after(parts)
     except OtherWindows, CannotWait:
         return None
@@ -132,9 +130,9 @@ def _shared_needs(parts: Sequence[Coordinated]) -> list[set[str]]:
     }
 
     def needs(part: Coordinated) -> Iterator[str]:
-        if _has_step(part, ENDING_STEPS) or _has_quiescence(part):
+        if _has_step(part, "seals") or _has_quiescence(part):  # either may declare `seal.end`
             yield "ends"
-        if _has_step(part, {"waits"}):
+        if _has_step(part, "waits"):
             yield "waits"
         for one in part.plan.insertions:
             if one.has_log:
@@ -146,8 +144,8 @@ def _shared_needs(parts: Sequence[Coordinated]) -> list[set[str]]:
     return [{*needs(part)} if part.runs else set() for part in parts]
 
 
-def _has_step(part: Coordinated, names: Collection[str]) -> bool:
-    return any(step.do in names for step in part.steps)
+def _has_step(part: Coordinated, name: str) -> bool:
+    return any(step.do == name for step in part.steps)
 
 
 def _has_quiescence(part: Coordinated) -> bool:

@@ -15,6 +15,7 @@ from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.cluster import CompiledCluster
+from bloomish.version import __version__
 
 
 class OtherSource(BloomishError):
@@ -22,13 +23,15 @@ class OtherSource(BloomishError):
 
 
 class OtherResult(BloomishError):
-    """The steps of a plan do not give the rules that they gave when it was made."""
+    """The steps of a plan are outdated, or do not give the rules that they once gave."""
 
 
 def apply_plan(source: CompiledCluster, plan: SavedPlan) -> CompiledCluster:
     """Return a deployment with the coordination of a plan."""
     if deployment_digest(source.deployment) != plan.source:
         raise OtherSource("the plan was made for other rules")
+    if plan.release != __version__:
+        raise OtherResult("its steps may lack the repairs of this release")
     deployed = replay_steps(source, plan.steps)
     if deployment_digest(deployed.deployment) != plan.result:
         raise OtherResult("its steps give other rules than they gave when it was saved")

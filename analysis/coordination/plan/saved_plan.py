@@ -15,6 +15,7 @@ from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.shipped_programs import is_in_shared_state
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json, to_json
+from bloomish.version import __version__
 
 
 class Step(NamedTuple):
@@ -34,9 +35,12 @@ class SavedPlan:
     choices: StoredPlan
     """What another plan must keep, if these steps cannot be taken."""
     warnings: tuple[str, ...] = ()
+    release: str = __version__
+    """The release that has made the plan, or "" if its file does not say."""
 
     def as_data(self) -> dict[str, Any]:
         return {
+            "release": self.release,
             "source": self.source,
             "choices": self.choices.as_data(),
             "steps": steps_as_data(self.steps),
@@ -56,7 +60,8 @@ class SavedPlan:
                 "warnings": list(warnings),
             }:
                 kept = StoredPlan.from_data(choices)
-                return cls(source, steps_from_data(steps), result, kept, (*map(str, warnings),))
+                texts, release = (*map(str, warnings),), str(data.get("release", ""))
+                return cls(source, steps_from_data(steps), result, kept, texts, release)
         raise ValueError("a part of a plan is missing")
 
 

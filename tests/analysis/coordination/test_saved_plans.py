@@ -2,17 +2,27 @@
 
 import json
 import sys
+from dataclasses import replace
 
 import pytest
 
 from bloomish import BloomishError, coordinate
 from bloomish.analysis.check_pipeline import as_deployment
-from bloomish.analysis.coordination.plan.plan_application import OtherSource, apply_plan
+from bloomish.analysis.coordination.editing.steps import steps_of
+from bloomish.analysis.coordination.plan.plan_application import (
+    OtherSource,
+    apply_plan,
+    replay_steps,
+)
+from bloomish.analysis.coordination.plan.plan_file import read_saved_plan, write_saved_plan
+from bloomish.analysis.coordination.plan.saved_plan import deployment_digest
 from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.main import run
 from bloomish.runtime.node.plan_validation import load_validated_target
 from bloomish.runtime.operate.export.deployment_files import program_files
+from bloomish.targets.program_loading import load
 from bloomish.targets.target_spec import TargetSpec
+from bloomish.version import __version__
 from tests.analysis.replayed_plans import check_steps, stored
 from tests.runtime.node.test_one_plan import FREE, LOGGED
 
@@ -83,6 +93,22 @@ def test_a_node_warns_of_edited_steps_and_runs_the_rules_that_were_saved(saved, 
     file.write_text(file.read_text().replace('"place": 1', '"place": 2'))
     assert load_validated_target(load_target(spec)).cluster.deployment == before
     assert "the program is planned again" in caplog.text
+
+
+@pytest.mark.parametrize("stamp", ['"release": "0.11.0"', '"unknown": ""'])
+def test_the_plan_of_another_release_keeps_its_log_and_gets_new_steps(stamp, saved):
+    spec, file = TargetSpec(str(saved), True), saved.with_suffix(".plan.json")
+    source, plan = as_deployment(str(saved)), read_saved_plan(load(str(saved)), spec)
+    fewer = tuple(step for step in plan.steps if step.do != "batching keys")
+    result = deployment_digest(replay_steps(source, fewer).deployment)
+    choices = replace(plan.choices, logs={"registry": "kept"})
+    old = replace(plan, steps=fewer, result=result, choices=choices)
+    write_saved_plan(load(str(saved)), spec, old)
+    assert steps_of(load_target(spec).cluster) == fewer != plan.steps
+    file.write_text(file.read_text().replace(f'"release": "{__version__}"', stamp))
+    target = load_target(spec)
+    assert "the program is planned again" in target.warnings[0]
+    assert any(rule.head == "kept.touched" for rule in target.programs[0].program.rules)
 
 
 def test_a_damaged_file_is_refused(saved):
