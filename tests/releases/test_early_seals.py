@@ -158,6 +158,7 @@ def test_another_reader_misses_no_row(has_file, tmp_path):
         has_rows(nodes["server-0"], "voters", [(0,), (1,), (2,), (3,)])
         status, said = site.run("status")
         assert status == 4 and said.count("known fault") == said.count("`bloomish migrate ") == 2
+        assert not any(node.status()["why_not_ready"] for node in nodes.values())
 
 
 def test_the_old_plan_file_of_a_new_cluster_gets_new_seals(tmp_path):

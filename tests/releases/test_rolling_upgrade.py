@@ -4,7 +4,7 @@ import asyncio
 import itertools
 import json
 import socket
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 
 import pytest
 
@@ -16,6 +16,8 @@ from tests.releases.old_nursery import start_node
 from tests.releases.record import RELEASES
 from tests.releases.scenarios import SCENARIOS
 from tests.releases.test_data import LATER, cluster_file, eventually, run_newest
+from tests.runtime.operate.edits.sites import site_of
+from tests.runtime.operate.test_new_operations import COMMITTED, GATE, QUEUED, STORES, has_totals
 
 
 @pytest.mark.parametrize("turns", range(1, 7))
@@ -108,3 +110,30 @@ def test_no_write_is_lost_and_no_client_is_left_waiting(name, nodes_of, tmp_path
         for process in processes.values():
             process.kill()
             process.wait()
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize(
+    ("source", "totals"),
+    [
+        (QUEUED.replace('"varies"', '"copies"'), (103, 103)),
+        (QUEUED, (103, 103)),
+        (COMMITTED, (97, 103)),
+    ],
+    ids=["log", "queue", "commit"],
+)
+def test_a_node_without_a_store_joins_nodes_of_the_last_release(source, totals, nodes_of, tmp_path):
+    commit = json.loads((RELEASES[-1] / "release.json").read_text())["commit"]
+    (program := tmp_path / "totals.py").write_text(source)
+    opening = site_of(tmp_path, program, GATE, *STORES, settings="coordinate = true", begins=False)
+    with opening as site, ExitStack() as stack:
+        for name in STORES:
+            stack.callback(stack.enter_context(nodes_of(commit[:8])(name, site.file, name)).kill)
+        for name in STORES:
+            site.nodes[name] = stack.enter_context(connect(name, cluster=site.file, timeout=120))
+            site.nodes[name].status()
+        site.found(GATE)
+        for amount in (1, 2):
+            site.nodes[GATE].insert("old", [(amount,)])
+        has_totals(site, *totals)
