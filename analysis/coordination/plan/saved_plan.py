@@ -58,9 +58,10 @@ class SavedPlan:
                 "steps": list(steps),
                 "result": str(result),
                 "warnings": list(warnings),
+                **more,
             }:
                 kept = StoredPlan.from_data(choices)
-                texts, release = (*map(str, warnings),), str(data.get("release", ""))
+                texts, release = (*map(str, warnings),), str(more.get("release", ""))
                 return cls(source, steps_from_data(steps), result, kept, texts, release)
         raise ValueError("a part of a plan is missing")
 
