@@ -212,6 +212,7 @@ class Source(Account):
     Account.totals(0, total - amount) <+- (
         Wire.debit(_, amount) & Account.totals(0, total) & (total >= amount)
     )
+    assume("decides", Account.totals)
 class Target(Account):
     Account.totals(0, total + amount) <+- Wire.credit(_, amount) & Account.totals(0, total)
 class Bank(Account):

@@ -36,7 +36,7 @@ def cluster(tmp_path: Path) -> Path:
     """Return the cluster file of a key-value store with certificates."""
     (tmp_path / "shop.py").write_text("import prices\nfrom bloomish.programs.kvs import cluster\n")
     (tmp_path / "prices.py").touch()
-    lines = ['program = "shop.py"', "[nodes]"]
+    lines = ['program = "shop.py"', "coordinate = false", "[nodes]"]
     lines += [f'{name} = "127.0.0.1:{port}"' for name, port in NODES.items()]
     tmp_path.chmod(0o755)  # a node with a user of its own reads the cluster file, too
     path = tmp_path / "cluster.toml"
@@ -416,3 +416,15 @@ def test_the_advice_to_make_certificates_runs_as_printed(tmp_path, monkeypatch, 
     Path("my shop.toml").write_text('[nodes]\nreplica-0 = "127.0.0.1:7000"\n')
     assert run(["export", "systemd", "units", "--cluster", "my shop.toml"]) == 2
     assert run(shlex.split(capsys.readouterr().err.split("`")[1])[1:]) == 0
+
+
+def test_an_export_is_coordinated_by_default_but_leaves_the_mode_to_the_stores(cluster, tmp_path):
+    cluster.write_text(cluster.read_text().replace("coordinate = false", ""))
+    folder = tmp_path / "manifests"
+    assert run(["export", "kubernetes", str(folder), "--cluster", str(cluster)]) == 0
+    (written,) = folder.rglob("cluster.toml")
+    assert "coordinate" not in written.read_text()
+    texts = (path.read_text() for path in folder.glob("*.yaml"))
+    manifests = (one for text in texts for one in yaml.safe_load_all(text))
+    sets = [one["spec"] for one in manifests if one.get("kind") == "StatefulSet"]
+    assert len(sets) == 2 and all("volumeClaimTemplates" in spec for spec in sets)
