@@ -1,7 +1,7 @@
 """Chain replication: a write enters at the head, and each link passes it on. The tail answers.
 
-Reads go to the tail, so they see only what every link has. Two writes to one key may overtake each
-other between two links. Then these links end with different values. No link takes the place of
+Reads go to the tail, so they see only what every link has. Writes keep their order between two
+links, but two for one key may meet in a tick, and are then rejected. No link takes the place of
 another one: writes wait while a link is down.
 
 Source: van Renesse, Schneider, "Chain Replication for Supporting High Throughput and Availability"
@@ -9,8 +9,8 @@ Source: van Renesse, Schneider, "Chain Replication for Supporting High Throughpu
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, channel, here, input, max_, min_, output, roster, scratch,
-    table, variables,
+    Address, Cluster, Key, Program, _, assume, channel, here, input, max_, min_, output, roster,
+    scratch, table, variables,
 )
 
 client, key, link, number, value = variables("client key link number value")
@@ -24,7 +24,7 @@ class Chain(Program):
     tail = scratch(link=Address)
 
     write = channel(to=Address, client=Address, number=int, key=str, value=str, durable=True)
-    passed = channel(to=Address, client=Address, number=int, key=str, value=str, durable=True)
+    passed = channel(to=Address, client=Address, number=int, key=str, value=str, fifo=True)
     written = channel(to=Address, number=int, durable=True)
     read = channel(to=Address, client=Address, number=int, key=str)
     found = channel(to=Address, number=int, value=str)
@@ -39,6 +39,7 @@ class Link(Chain):
     store = table(key=Key(str), value=str, durable=True)
     successor = scratch(link=Address)
     taken = scratch(client=Address, number=int, key=str, value=str)
+    assume("unordered", Chain.passed, Chain.read)   # a read may pass a write that has no answer yet
 
     successor(min_(link)) <= Chain.links(link) & (link > here)
     taken(client, number, key, value) <= Chain.write(_, client, number, key, value)
@@ -66,5 +67,5 @@ class Client(Chain):
     got(number, value) <= Chain.found(_, number, value)
 
 
-# The plan gives each link a queue, and makes `passed` FIFO.
+# The plan gives each link a queue.
 cluster = Cluster(link=Link * 3, client=Client * 2)

@@ -62,6 +62,8 @@ def _route_question(race: Race, line: str) -> Question:
         f"overtake each other at {race.table}"
     )
     fix = f"let the key choose the node of {race.pool}" if race.pool else "send both on one route"
+    if len(race.channels) > 1:  # the line would weaken each channel, too
+        text += ". The line below also frees the order within a channel that lacks `fifo=True`"
     return Question("two routes", text, unit.rule.span, fix, (line,), unit.role)
 
 
