@@ -33,6 +33,7 @@ class Limiter(Program):
     permits = table(key=Key(Any), number=Key(int), end=float, deadline=float)
     last = table(key=Key(Any), number=int, end=float)
     assume("copies", permits, last)
+    assume("apart", want)                           # each row is one request
     full = scratch(request=str, seconds=float)
     given = scratch(key=Any, number=int, end=float)
 

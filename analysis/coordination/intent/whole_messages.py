@@ -36,6 +36,8 @@ from bloomish.analysis.coordination.plan.ledger import Answer, Question
 from bloomish.analysis.dependency_graph_queries import RuleNode
 from bloomish.ir.walk import variables_of
 
+TESTS_ALL = "tests all"
+
 
 @dataclass(frozen=True)
 class SplitMessage:
@@ -79,8 +81,17 @@ class SplitMessage:
         rules = self._rules_for_all_rows(with_sums=False)
         for unit, verb in rules.items():
             text = f"this rule {verb} rows of {names} that are sent together, but they take turns"
-            advice = ". Two of them may use one key, so send one row for each key"
-            yield Question("one tick", text, unit.rule.span, fix + advice * self._rows_meet())
+            advice = (
+                ". Two of them may use one key, so send one row for each key" * self._rows_meet()
+            )
+            if verb == TESTS_ALL:
+                if self._has_apart_line():
+                    continue
+                own = source_names(self.guarantees.system, self.role, self.channels)
+                advice += (
+                    f". If each row stands for itself, write `{assume_line_text('apart', own)}`"
+                )
+            yield Question("one tick", text, unit.rule.span, fix + advice)
         if not rules:
             yield from self._about_turns()
 
@@ -139,7 +150,7 @@ class SplitMessage:
         for delete in filter(self._replaces, self._taken):
             found.setdefault(delete.unit, f"replaces {delete.head.id} by")
         for effect in filter(self._looks_at_other_rows, self._taken):
-            found.setdefault(effect.unit, "tests all")
+            found.setdefault(effect.unit, TESTS_ALL)
         for onward in self._relayed():
             found |= onward._rules_for_all_rows(with_sums)
         return found
@@ -209,8 +220,10 @@ class SplitMessage:
 
     def _is_stated_apart(self) -> bool:
         stated = self.guarantees.stated
-        is_apart = any(line.issuperset(self.channels) for line in stated.apart)
-        return is_apart or stated.is_unordered(self.channels)
+        return self._has_apart_line() or stated.is_unordered(self.channels)
+
+    def _has_apart_line(self) -> bool:
+        return any(line.issuperset(self.channels) for line in self.guarantees.stated.apart)
 
     # ------------------------------------------------------------------ reasons for turns
 
