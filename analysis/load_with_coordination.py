@@ -24,13 +24,13 @@ from bloomish.analysis.coordination.plan.saved_plan import (
     steps_as_data,
 )
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
-from bloomish.analysis.earlier_releases.plan_choices import has_early_seals
 from bloomish.analysis.plan_gaps import (
     BROKEN_GUARANTEE,
     NOT_PROVED,
     OPEN_NEED,
     QUESTION,
     is_missing_proof,
+    is_question,
     plan_gaps,
 )
 from bloomish.analysis.precomputed_plan import SPEC, shipped_plan
@@ -121,8 +121,6 @@ def _apply_saved_plan(
     file = plan_file_of(spec)
     try:
         deployed = apply_plan(as_deployment(plain), saved)
-        if has_early_seals(saved.steps):
-            raise OtherResult("its seals may have faults that a new plan repairs")
     except OtherSource:
         raise BloomishError(
             f"{file} is outdated: {spec.text} has changed since", fix=saving_help(spec)
@@ -176,7 +174,9 @@ def require_complete_plan(target: Target, needer: str) -> None:
     gaps = plan_gaps(target.warnings)
     if gaps and target.as_written().accepts_missing_proofs:
         gaps = tuple(filterfalse(is_missing_proof, gaps))
-    if not gaps or has_applied_saved_plan(target):
+    if gaps and read_saved_plan(target.as_written(), target.spec):  # its choices are the answers
+        gaps = () if has_applied_saved_plan(target) else tuple(filterfalse(is_question, gaps))
+    if not gaps:
         return
     fix = f"`bloomish coordinate --plan {shlex.quote(target.spec.text)}` shows the whole plan"
     if any(map(is_missing_proof, gaps)):

@@ -134,3 +134,9 @@ def release_at(shared_folder):
                 pytest.skip("this copy has no git history, from which the release is taken")
 
     return environment
+
+
+@pytest.fixture
+def starts_with_gaps(monkeypatch):
+    """Let nodes in this process begin a cluster whose plan has a gap, as stored clusters have."""
+    monkeypatch.setattr("bloomish.runtime.node.plan_validation.require_complete_plan", lambda *_: 0)

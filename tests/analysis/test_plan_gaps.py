@@ -31,6 +31,7 @@ def test_each_missing_proof_is_a_gap_and_a_cost_is_none():
 @pytest.mark.slow
 @pytest.mark.parametrize("is_store", [False, True], ids=["source", "store"])
 @pytest.mark.parametrize("was_open", [False, True], ids=["new need", "old need"])
+@pytest.mark.usefixtures("starts_with_gaps")
 def test_only_a_new_gap_makes_an_upgrade_unsafe(tmp_path, capsys, caplog, was_open, is_store):
     file = file_for(LIKES if was_open else SOUND, ["server-0", "server-1", "phone-0"], tmp_path)
 

@@ -181,7 +181,7 @@ def test_a_store_keeps_coordination_that_is_now_refused(tmp_path, monkeypatch):
 
 @pytest.mark.slow
 def test_a_launch_goes_on_with_coordination_that_is_now_refused(tmp_path, monkeypatch):
-    def refuse(spec):
+    def refuse(spec, plain):
         raise CannotBeCoordinated("no vote can try a rule")
 
     async def started(folder):

@@ -64,7 +64,8 @@ APART = 'assume("apart", Wire.job, Wire.entry)'
 def version(path, senders, more="", auditors="copies"):
     parts = {"guard": "", "auditors": auditors, "cause": "order", "hints": APART}
     if senders == "in a commit":
-        parts |= {"guard": " & (m < 1_000_000)", "auditors": "varies", "hints": TOGETHER}
+        guard = ' & (m < 1_000_000); assume("decides", counted)'
+        parts |= {"guard": guard, "auditors": "varies", "hints": TOGETHER}
     elif SENDERS[senders]:
         parts |= {"cause": "hint", "hints": f"{APART}; {SENDERS[senders]}"}
     path.write_text(SOURCE.format(**parts, more=more))

@@ -154,6 +154,7 @@ def settles(site, money="balance"):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("starts_with_gaps")
 def test_the_stated_table_decides_the_votes_after_upgrades_and_a_restore(tmp_path):
     def transfer(site, *rows):
         site.nodes["teller-0"].insert("transfer", rows)

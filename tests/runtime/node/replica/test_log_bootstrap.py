@@ -46,6 +46,7 @@ class Pods(ExitStack):
         self.http = dict(zip(names, ports[len(names) :], strict=True))
         nodes = "".join(f'{name} = "127.0.0.1:{ports[n]}"\n' for n, name in enumerate(names))
         (folder / "guests.py").write_text(program)
+        more = more or "coordinate = false\n"
         (folder / "cluster.toml").write_text(f'program = "guests.py"\n{more}[nodes]\n{nodes}')
         monkeypatch.setenv("BLOOMISH_CLUSTER", str(folder / "cluster.toml"))
         monkeypatch.delenv("BLOOMISH_WAIT_FOR_FOUNDING", raising=False)

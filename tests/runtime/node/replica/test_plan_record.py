@@ -178,6 +178,7 @@ def other_planner(monkeypatch, name, plan):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("starts_with_gaps")
 def test_a_sent_backup_brings_its_plan(tmp_path, monkeypatch):
     def sharded(deployed, request):
         return plan(deployed, replace(request, shards=2))

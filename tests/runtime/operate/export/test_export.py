@@ -422,8 +422,7 @@ def test_an_export_is_coordinated_by_default_but_leaves_the_mode_to_the_stores(c
     cluster.write_text(cluster.read_text().replace("coordinate = false", ""))
     folder = tmp_path / "manifests"
     assert run(["export", "kubernetes", str(folder), "--cluster", str(cluster)]) == 0
-    (written,) = folder.rglob("cluster.toml")
-    assert "coordinate" not in written.read_text()
+    assert {"coordinate" in one.read_text() for one in folder.rglob("cluster.toml")} == {False}
     texts = (path.read_text() for path in folder.glob("*.yaml"))
     manifests = (one for text in texts for one in yaml.safe_load_all(text))
     sets = [one["spec"] for one in manifests if one.get("kind") == "StatefulSet"]
