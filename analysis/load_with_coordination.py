@@ -407,7 +407,7 @@ def racy_collections(target: Target) -> list[str]:
 
         return make_judge(load_for_analysis(target)).racy_collections()
 
-    return cached_json(f"races\n{program_key(target)}", judge)
+    return [*cached_json(f"races\n{program_key(target)}", judge)]
 
 
 def refusals_text(

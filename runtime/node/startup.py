@@ -208,7 +208,7 @@ def make_node(
         version = newest
         store = cast("Store | None", disk)
     elif handover.store is None:
-        version, store = _open_store(newest, name, options, file.spec.coordinate)
+        version, store = _open_store(newest, name, options, bool(file.spec.coordinate))
     else:
         version = newest
         prepared = handover.evaluator

@@ -6,7 +6,6 @@ that plan, too.
 
 import asyncio
 import json
-import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -109,7 +108,7 @@ def with_mode_of_backup(file: ClusterFile, backup: Path) -> ClusterFile:
     # A look into a store may create files beside it.  An export is no archive, and tells no mode.
     with TemporaryDirectory() as folder, suppress(BadZipFile, EOFError, ValueError):
         if is_store:
-            copy = shutil.copy(backup, Path(folder, "copy.sqlite"))
+            copy = backup.copy(Path(folder, "copy.sqlite"))
         else:
             with ZipFile(backup) as archive:
                 stores = (one for one in archive.infolist() if one.filename.endswith(".sqlite"))

@@ -65,7 +65,7 @@ def add_pipe_rules(program: ir.Program, declared: Roles) -> ir.Program:
     if feeds_a_sink or {LATE, ORDER} & inserted_paths(program):
         program = with_stale_keys_table(_with_dropping(_add_source_rules(program)))
     for output in sinks:
-        program = _add_outbox(program, output, declared.spec.coordinate)
+        program = _add_outbox(program, output, bool(declared.spec.coordinate))
         owners = (role for role in declared.roles if output in role.program.collections)
         if output.upsert and any(len(role.nodes) > 1 for role in owners):
             program = with_owned_keys(program, output)

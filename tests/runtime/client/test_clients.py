@@ -29,7 +29,8 @@ def hasty(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> 
 
 def desk(folder: Path) -> join:
     file = folder / "cluster.toml"
-    file.write_text(f'program = "{HERE}/desk.py"\ncoordinate = false\n[nodes]\ndesk-0 = "127.0.0.1:{free_port()}"')
+    nodes = f'[nodes]\ndesk-0 = "127.0.0.1:{free_port()}"'
+    file.write_text(f'program = "{HERE}/desk.py"\ncoordinate = false\n{nodes}')
     return join(file, name="desk-0", data=folder)
 
 

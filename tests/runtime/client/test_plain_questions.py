@@ -34,7 +34,8 @@ def opened(folder):
 @pytest.fixture
 def cluster(tmp_path):
     file, (port,) = tmp_path / "cluster.toml", free_ports(1)
-    file.write_text(f'program = "{HERE}/mirror.py"\ncoordinate = false\n[nodes]\nmirror-0 = "127.0.0.1:{port}"\n')
+    nodes = f'[nodes]\nmirror-0 = "127.0.0.1:{port}"\n'
+    file.write_text(f'program = "{HERE}/mirror.py"\ncoordinate = false\n{nodes}')
     return file
 
 

@@ -109,6 +109,8 @@ class Fails(Program):
 async def test_join_raises_an_error_if_the_first_tick_fails(tmp_path: Path) -> None:
     (tmp_path / "fails.py").write_text(FAILS)
     cluster = tmp_path / "cluster.toml"
-    cluster.write_text(f'program = "fails.py"\ncoordinate = false\n[nodes]\nfails-0 = "127.0.0.1:{free_port()}"\n')
+    cluster.write_text(
+        f'program = "fails.py"\ncoordinate = false\n[nodes]\nfails-0 = "127.0.0.1:{free_port()}"\n'
+    )
     with pytest.raises(BloomishError, match="the node has stopped: a tick fails even without"):
         await join(cluster, name="fails-0")

@@ -56,7 +56,9 @@ def shelf(tmp_path):
     """Yield a node with a short row, two long ones, and a key with many rows."""
     (port,), file = free_ports(1), tmp_path / "cluster.toml"
     (tmp_path / "shelf.py").write_text(SHELF)
-    file.write_text(f'program = "shelf.py"\ncoordinate = false\n[nodes]\nshelf-0 = "127.0.0.1:{port}"\n')
+    file.write_text(
+        f'program = "shelf.py"\ncoordinate = false\n[nodes]\nshelf-0 = "127.0.0.1:{port}"\n'
+    )
     command = [sys.executable, "-m", "bloomish", "node", "shelf-0", "--cluster", file]
     with subprocess.Popen([*command, "--data", tmp_path / "data"]) as process:
         peak = partial(peak_of, process)

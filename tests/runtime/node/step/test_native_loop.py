@@ -57,7 +57,9 @@ class Echo(Program):
 async def joined(folder, program, **options):
     """Run one node.  Yield it with its port."""
     port, cluster = free_port(), folder / "cluster.toml"
-    cluster.write_text(f'program = "{program}"\ncoordinate = false\n[nodes]\nnode-0 = "127.0.0.1:{port}"\n')
+    cluster.write_text(
+        f'program = "{program}"\ncoordinate = false\n[nodes]\nnode-0 = "127.0.0.1:{port}"\n'
+    )
     async with join(cluster, name="node-0", data=folder, **options) as node:
         yield node, port
 
@@ -67,7 +69,9 @@ async def scoring(folder, **options):
     """Run three nodes that send each other scores over a durable channel."""
     places = [f'node-{number} = "127.0.0.1:{free_port()}"\n' for number in range(3)]
     cluster = folder / "cluster.toml"
-    cluster.write_text(f'program = "{HERE}/scores.py:durable"\ncoordinate = false\n[nodes]\n{"".join(places)}')
+    cluster.write_text(
+        f'program = "{HERE}/scores.py:durable"\ncoordinate = false\n[nodes]\n{"".join(places)}'
+    )
     async with AsyncExitStack() as stack:
         yield [
             await stack.enter_async_context(join(cluster, name=f"node-{number}", **options))
