@@ -290,5 +290,5 @@ def test_a_spec_is_printed_as_a_command_line_has_it() -> None:
     assert str(TargetSpec("a.py:B")) == "a.py:B"
     spec = TargetSpec("a.py:B", coordinate=True, mechanism="paxos", shards=2)
     assert str(spec) == "a.py:B --coordinate --with paxos --shards 2"
-    with pytest.raises(BloomishError, match="no coordination is asked for"):
+    with pytest.raises(BloomishError, match="coordination is switched off"):
         TargetSpec("a.py:B", mechanism="paxos")
