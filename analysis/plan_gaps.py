@@ -12,6 +12,7 @@ OPEN_NEED = "open need: "
 BROKEN_GUARANTEE = "broken guarantee: "
 QUESTION = "question: "
 NOT_FOLLOWED = "the audit must be able to follow "
+UNPROVED_COPIES = "replicas with equal logs are not proved to hold equal copies of "
 NOT_PROVED = "even with `--coordinate`, these are not proved: "
 HAS_WARNED = "BLOOMISH_HAS_WARNED"
 """The variable by which `run` and `launch` tell their nodes that they have shown the gaps."""
@@ -40,7 +41,10 @@ def is_question(gap: str) -> bool:
 
 def is_missing_proof(gap: str) -> bool:
     """Return whether a gap knows no fault: the prover or the audit has only given up."""
-    return gap.startswith("not proved: ") or (gap.startswith(OPEN_NEED) and NOT_FOLLOWED in gap)
+    text = gap.partition("\n")[0]
+    return text.startswith(("not proved: ", BROKEN_GUARANTEE + UNPROVED_COPIES)) or (
+        text.startswith(OPEN_NEED) and NOT_FOLLOWED in text
+    )
 
 
 def added_gaps(old: Iterable[str], new: Iterable[str]) -> Iterator[str]:

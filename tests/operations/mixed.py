@@ -34,4 +34,4 @@ class Mixed(Program):
     notes(name, text) <+- noted(_, name, text) & notin(owners(name, _))  # fmt: skip
 
 
-cluster = Cluster(replica=Mixed * 3)
+cluster = Cluster(replica=Mixed * 3).without_proof("only claims write `owners`")

@@ -13,6 +13,7 @@ from bloomish.analysis.coordination.plan.coordination_plan import Insertion
 from bloomish.analysis.coordination.plan.ledger import LOG, Answer, LedgerEntry, Question
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.plan_gaps import UNPROVED_COPIES
 from bloomish.ir.walk import mentions
 from bloomish.notation.printer_layout import INSERTED
 
@@ -106,6 +107,6 @@ def unproved_copies(attempt: PlanAttempt, logs: Sequence[Insertion]) -> Iterator
         tables = copies.touched_tables(log.role, log.entries)
         if names := ", ".join(one.id for one in tables if one.has_copies and one.id in doubted):
             yield (
-                f"replicas with equal logs are not proved to hold equal copies of {names}: let "
+                f"{UNPROVED_COPIES}{names}: let "
                 'only commands and facts decide them, or write `assume("varies", ...)`'
             )

@@ -177,6 +177,7 @@ def test_a_command_stays_in_its_queue_when_features_are_added(edit, tmp_path):
     assert edited.items() >= stored.items()
 
 
+@pytest.mark.usefixtures("starts_with_gaps")
 @pytest.mark.parametrize("node", ["client-0", "server-0"])
 def test_a_node_does_without_a_removed_transaction(node, tmp_path):
     stored, edited = stored_and_edited(tmp_path, "add1 add2 pay refund", "add2 add1 pay", node)
@@ -185,6 +186,7 @@ def test_a_node_does_without_a_removed_transaction(node, tmp_path):
     assert queue_paths(edited) == queue_paths(stored)
 
 
+@pytest.mark.usefixtures("starts_with_gaps")
 def test_a_part_stays_in_its_commit_when_features_change_places(tmp_path):
     stored, edited = map(commit_paths, stored_and_edited(tmp_path, "pay1 pay2", "pay2 pay1"))
     assert stored == edited == {"Wire.pay1": "commit", "Wire.pay2": "commit2"}
