@@ -35,6 +35,8 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
             fix = "give each row an id, and ignore the ids that are known"
             if cause.arrival.kind == "standing":
                 fix = "send the row when a message changes the table, or ignore old versions"
+            elif message.role == cause.role and message.address.kind != "all":
+                fix += ". Or send no reply: let the node that asked take it itself, by `here`"
             yield Need(
                 "copies",
                 f"each node of {cause.role} sends {message.name}, but it must reach {changed} once",

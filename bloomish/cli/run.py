@@ -75,6 +75,7 @@ from bloomish.runtime.operate.file_input import (
 from bloomish.runtime.operate.file_input_duplicates import refuse_equal_rows
 from bloomish.runtime.operate.file_input_outliers import InputOutlierFilter
 from bloomish.runtime.operate.file_input_watermarks import InputWatermarks
+from bloomish.targets.program_loading import load
 from bloomish.targets.roles_and_nodes import (
     Roles,
     service_roles,
@@ -288,6 +289,8 @@ def run(
         is_protected = bool(api_cert and (api_authorize or api_caller))
         with nullcontext() if api is None else web_listener("--api", api, is_protected) as listener:
             return run_with_hot_reload(target, arguments, data, cluster_file, seconds, listener)
+    if home is not None and target.coordinate is None and any(home.glob("*.sqlite")):
+        target = load(target.text).with_default_mode(target)  # one trial as written must not stick
     with showing_progress(None):
         declared = roles_to_launch(target, None if fresh else home or data)
     if replicas is not None:

@@ -26,7 +26,8 @@ class TargetSpec:
         if self.coordinate is False:
             raise BloomishError(
                 "a mechanism or a number of shards is given, but coordination is switched off",
-                fix="leave out `--no-coordinate`, or `coordinate=False` in Python",
+                fix="leave out `--no-coordinate`, `coordinate=False` in Python, or "
+                "`coordinate = false` in the cluster file",
             )
         object.__setattr__(self, "coordinate", True)
 

@@ -90,7 +90,7 @@ from bloomish.runtime.operate.cluster_choices import with_mode_of_backup, with_r
 from bloomish.runtime.operate.mechanism_changes import MOVE, mechanism_changes
 from bloomish.runtime.operate.migrated_task_keys import rekeyed_tasks
 from bloomish.runtime.operate.restart_order import NewChannel, new_channels, restart_order
-from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.runtime.store.migration_history import misreading_reasons, missing_migrations
 from bloomish.runtime.store.migrations import Tables, run_migrations
 from bloomish.runtime.store.rollback_checks import is_rollback, rollback_obstacles
@@ -319,7 +319,12 @@ def _copy_stores(path: Path, folder: Path) -> list[Path] | None:
                 ]
         except (BadZipFile, EOFError) as fault:
             raise BloomishError(f"{path} is damaged: {fault}") from fault
-    return [copy_store(path, folder)] if start == SQLITE else None
+    try:
+        return [copy_store(path, folder)] if start == SQLITE else None
+    except StoreInUse as fault:
+        raise BloomishError(
+            f"a running node uses {path}", fix="name its cluster file, or a backup, instead"
+        ) from fault
 
 
 async def _fetch_role_stores(file: ClusterFile, folder: Path) -> list[Path]:

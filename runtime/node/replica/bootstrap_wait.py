@@ -70,6 +70,8 @@ class BootstrapWait:
 
     def waiting_reason(self) -> str:
         """Return what the replica waits for."""
+        if conflicts := self._context.plan_conflicts:  # such a peer has data, but no log
+            return min(conflicts.values())
         if silent := ", ".join(self._silent):
             return (
                 f"this replica has an empty disk, and has no answer from {silent}\n"

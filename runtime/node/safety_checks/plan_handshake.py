@@ -54,6 +54,7 @@ from bloomish.runtime.node.safety_checks.disk_handshake import (
     WITHOUT_ROWS,
     DiskHandshake,
 )
+from bloomish.runtime.store.errors import MIGRATE
 
 if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode
@@ -259,8 +260,8 @@ class PlanHandshake:
             own = self._context.address
             refusal = self._context.plan_conflicts[peer] = Message(
                 f"{own} runs coordinated, and {peer} as written. So they exchange no rows",
-                f"if {own} has begun with an empty disk, stop it, move its store away, and start "
-                f"it again while {peer} runs. Otherwise give both the same cluster file",
+                f"{MIGRATE}, and keeps the rows that {own} has taken. Only if it has taken none, "
+                f"you can instead move its store away, and start it again while {peer} runs",
             )
             return refusal
         return self._disks.on_handshake(peer, greeting)

@@ -2,6 +2,8 @@
 
 import asyncio
 import shutil
+import subprocess
+import sys
 
 import pytest
 
@@ -104,6 +106,10 @@ def test_a_new_cluster_is_coordinated_and_so_is_its_restore(tmp_path):
     with site_of(tmp_path, written(tmp_path, "names", NAMES), *REPLICAS, settings=UNSTATED) as site:
         claim(site, "tea", *REPLICAS)
         assert all(has_log(site, node) for node in REPLICAS)
+        store = tmp_path / "replica-0" / "replica-0.sqlite"
+        command = [sys.executable, "-m", "bloomish", "check", site.program, "--against", store]
+        refused = subprocess.run(command, capture_output=True, text=True)
+        assert refused.returncode == 2 and "a running node uses" in refused.stderr
         restore(site)
         assert has_log(site, "replica-1") and site.rows("owners") == [("tea", "ada")]
 
@@ -176,6 +182,29 @@ def test_nodes_in_different_modes_say_so(tmp_path):
         site.nodes["replica-0"].insert("claim", [("tea", "ada")])
         until(lambda: "replica-0 as written" in site.run("status")[1])
         assert site.rows("owners", "replica-1") == []
+        site.nodes["replica-1"].insert("claim", [("milk", "bo")])
+        assert "bloomish migrate" in site.run("status")[1]
+        site.stop(*REPLICAS[:2])
+        new = tmp_path / "new"
+        status, said = site.run("migrate", "--data", tmp_path / "{node}", "--to", new / "{node}")
+        assert status == 0, said
+        site.folder = new
+        site.found(*REPLICAS[:2])
+        until(lambda: all(len(site.rows("owners", node)) == 2 for node in REPLICAS[:2]))
+
+
+def test_a_wiped_replica_that_starts_first_names_the_other_mode(old):
+    shutil.rmtree(old.folder / "replica-1")
+    command = [sys.executable, "-m", "bloomish", "node", "replica-1", "--cluster", old.file]
+    command += ["--data", old.folder / "replica-1", "--wait-for-founding"]
+    with subprocess.Popen(command) as process:
+        try:
+            until(lambda: "has an empty disk" in old.run("status")[1])
+            old.found("replica-0", "replica-2")
+            until(lambda: "as written. So they exchange no rows" in old.run("status")[1])
+            assert "all replicas of this log have empty disks" not in old.run("status")[1]
+        finally:
+            process.kill()
 
 
 def test_a_node_begins_no_cluster_with_an_open_choice(tmp_path):

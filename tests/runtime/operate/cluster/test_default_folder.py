@@ -101,6 +101,13 @@ def test_a_run_keeps_its_data_until_the_user_asks_for_less(program):
         assert node.contents("notes") == []
 
 
+def test_one_run_as_written_does_not_decide_the_mode_of_the_next(program):
+    with running(program, "--no-coordinate") as node:
+        node.insert("note", [("milk",)])
+    again = subprocess.run(command(program), capture_output=True, text=True, timeout=100)
+    assert again.returncode == 2 and "`--fresh`" in again.stderr
+
+
 def test_a_bounded_run_leaves_no_folder(program):
     assert run(["run", str(program), "--until-quiet"]) == 0
     assert not (program.parent / "bloomish-data").exists()
