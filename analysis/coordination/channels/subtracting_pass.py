@@ -17,8 +17,9 @@ from bloomish.analysis.coordination.intent.whole_messages import messages_split_
 from bloomish.analysis.coordination.order.mechanism import Queue
 from bloomish.analysis.coordination.order.order_selection import with_serial_queues
 from bloomish.analysis.coordination.order.queue_choices import QueueChoices
-from bloomish.analysis.coordination.plan.ledger import LedgerEntry
+from bloomish.analysis.coordination.plan.ledger import WAIT, LedgerEntry
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.waits.mechanism import TimeOrder
 
 
 def subtract(attempt: PlanAttempt) -> PlanAttempt:
@@ -33,12 +34,23 @@ def subtract(attempt: PlanAttempt) -> PlanAttempt:
     channels = ChannelChoices(attempt)
     entries = [*channels.entries(), *queues.entries(), *vote_entries(attempt)]
     entries += (*final_output_entries(attempt), *deleted_result_entries(attempt))
+    entries += _timer_entries(attempt)
     findings = [*queues.questions, *_findings(attempt, channels, entries)]
     attempt.ledger, attempt.questions = entries, []
     attempt.note(findings)
     attempt = with_bounded_retries(with_guarantees(attempt))
     attempt.note(about_delivery(attempt, channels.doubts))
     return attempt
+
+
+def _timer_entries(attempt: PlanAttempt) -> Iterator[LedgerEntry]:
+    """Yield the entries for the timers of a time order, which no rule takes from their channel."""
+    effects = attempt.channel_guarantees.effects
+    for queue in attempt.insertions_of(TimeOrder):
+        channels = (id for id in queue.entries if effects.nodes[id].kind == "channel")
+        for id in (id for id in channels if not effects.receivers[id]):
+            yield LedgerEntry("channel", id, WAIT, reason="a timer goes straight into the queue")
+            yield LedgerEntry("arrival", id, WAIT, role=queue.role)
 
 
 def _with_all_queues(attempt: PlanAttempt) -> PlanAttempt:

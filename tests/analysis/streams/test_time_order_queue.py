@@ -153,7 +153,7 @@ def test_results_are_those_of_the_sorted_rows_in_all_runs_and_at_all_replicas(
 ):
     path, seeds = program(tmp_path, *PROGRAMS[batch]), iter(range(100))
     made = coordinate(path)
-    assert made.after.status == 0 and made.plan.insertions[0].gate == ("key",)
+    assert made.status == 0 and made.plan.insertions[0].gate == ("key",)
     assert {one.mechanism for one in made.plan.insertions} <= {"time order", "watermark"}
 
     def attempt(run):
