@@ -43,6 +43,8 @@ def test_a_killed_cluster_is_whole(release, name, tmp_path, caplog):
         line = 'assume("copies", owners)'
         source = Path(user_names.__file__).read_text()
         answered = source.replace(line, f'{line}; assume("unordered", Names.claim)')
+        shown = "owned(name, owner) <= "  # and it shows each reply once for each replica
+        answered = answered.replace(f"{shown}Names.belongs(_, ", f"{shown}told(")
         (target := tmp_path / "answered.py").write_text(answered)
         scenario = type(name, (scenario,), {"target": str(target)})
     absent = [f"--without={one}" for one in scenario.nodes if not (old / f"{one}.sqlite").exists()]

@@ -108,6 +108,7 @@ MEETING = LISTS.replace(ADDING, f"{ADDING} & notin(members(key, 0))")
 UNORDERED = LISTS.replace(REPLACING, "")
 
 
+@pytest.mark.usefixtures("starts_with_gaps")
 @pytest.mark.parametrize("order", [NAMES, NAMES[::-1]], ids=["sender first", "receiver first"])
 @pytest.mark.parametrize(("old", "new"), [(MEETING, LISTS), (LISTS, MEETING)], ids=["to", "from"])
 def test_an_edit_of_the_receiver_loses_no_row(old, new, order, tmp_path):

@@ -1,5 +1,7 @@
 """Shards get a queue each, replicas get a log, and rows keep their order on the way."""
 
+from pathlib import Path
+
 import pytest
 
 from bloomish import coordinate, simulate
@@ -164,8 +166,10 @@ def test_all_nodes_end_with_the_same_rows(target, mechanism):
 def test_a_chain_with_local_orders_alone_diverges(monkeypatch, tmp_path):
     monkeypatch.setattr("bloomish.analysis.result_cache.cache_folder", lambda: tmp_path)
     monkeypatch.setattr(subtracting_pass, "with_guarantees", lambda attempt: attempt)
+    text = Path(chain.__file__).read_text().replace("fifo=True", "durable=True")
+    (file := tmp_path / "loose_chain.py").write_text(text.replace('assume("unordered"', "# ("))
     with pytest.raises(AssertionError, match="different rows"):
-        simulate(chain.cluster, coordinate=True, seeds=20, faults=NETWORK)(overwrite)()
+        simulate(str(file), coordinate=True, seeds=20, faults=NETWORK)(overwrite)()
 
 
 @pytest.mark.slow

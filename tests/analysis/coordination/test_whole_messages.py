@@ -176,7 +176,7 @@ def test_the_plan_asks_if_no_row_of_a_message_may_be_taken():
     server = "view(k, 0) <= a(_, k, v) & seen(k, v); seen(k, v) <+ a(_, k, v) & notin(view(k, _))"
     (question,) = coordinate(cluster(server, LIST)).plan.questions
     assert "tests all rows of Wire.a" in question.text
-    assert question.fix.endswith('write `assume("apart", Wire.a)`')
+    assert question.fix.endswith('write `assume("apart", a)`')
     assert not coordinate(cluster(f'{server}; assume("apart", a)', LIST)).plan.questions
     each = server.replace("view(k, 0)", "view(k, v)").replace("view(k, _)", "view(k, v)")
     assert not coordinate(cluster(each, LIST)).plan.questions

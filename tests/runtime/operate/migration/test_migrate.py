@@ -41,7 +41,7 @@ def add(site, key, number, expected):
 
 
 def set_mode(site, settings):
-    site._settings = settings
+    site._settings = settings or "coordinate = false"
     site.install(str(site.program))
 
 
