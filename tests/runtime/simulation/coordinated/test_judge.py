@@ -294,8 +294,8 @@ def simulated(*arguments):
 
 @pytest.mark.slow
 def test_sim_needs_no_property_of_a_coordinated_program():
-    assert simulated("--seeds", "2")[0] == 3
-    status, text = simulated("--seeds", "2", "--coordinate")
+    assert simulated("--seeds", "2", "--no-coordinate")[0] == 3
+    status, text = simulated("--seeds", "2")
     assert status == 0 and "no property was violated" in text
 
 
