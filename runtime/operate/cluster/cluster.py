@@ -28,6 +28,7 @@ from bloomish.analysis.load_with_coordination import (
     missing_coordination_warning,
     require_complete_plan,
 )
+from bloomish.ir.errors import BloomishError
 from bloomish.output_files import PRIVATE, replace_file, resolve_links
 from bloomish.programs.log.interface import ADD, DISK
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
@@ -622,7 +623,9 @@ def roles_to_launch(spec: TargetSpec, data: str | Path | None) -> Roles:
     """
     plain = None
     if spec.coordinate is None:
-        stored = mode_of_stores(Path(data).glob("*.sqlite") if data is not None else ())
+        stored = None
+        with suppress(BloomishError):  # a node says what is wrong; in a reload, it still runs
+            stored = mode_of_stores(Path(data).glob("*.sqlite") if data is not None else ())
         if stored is None:
             spec = (plain := load(spec.text)).with_default_mode(spec)
         elif stored:
