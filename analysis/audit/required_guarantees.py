@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from typing import Literal as OneOf
 
 from bloomish import ir
-from bloomish.analysis.plan_gaps import NOT_FOLLOWED
 from bloomish.ir.errors import location_text
 
 Guarantee = OneOf["once", "one at a time", "order", "copies", "transaction", "final", "audit"]
@@ -43,4 +42,4 @@ class NotUnderstood(Exception):
     def __init__(self, what: str, span: ir.Span) -> None:
         super().__init__(what)
         fix = "test the plan with `bloomish sim`"
-        self.need = Need("audit", NOT_FOLLOWED + what, span, fix)
+        self.need = Need("audit", f"the audit must be able to follow {what}", span, fix)

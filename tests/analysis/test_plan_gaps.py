@@ -5,8 +5,9 @@ import json
 
 import pytest
 
-from bloomish import join
-from bloomish.analysis.plan_gaps import added_gaps, gap_name, plan_gaps
+from bloomish import ir, join
+from bloomish.analysis.audit.required_guarantees import NotUnderstood
+from bloomish.analysis.plan_gaps import added_gaps, gap_name, is_missing_proof, plan_gaps
 from bloomish.cli.main import run
 from tests.analysis.audit.test_audit import LIKES
 from tests.releases.test_stored_plans import file_for
@@ -55,3 +56,9 @@ def test_only_a_new_gap_makes_an_upgrade_unsafe(tmp_path, capsys, caplog, was_op
     accepting = "--accept gaps:server.likes --accept gaps:new.py:10"
     assert (accepting in capsys.readouterr().out) != was_open
     assert run([*command, *accepting.split()]) == 0
+
+
+def test_an_audit_that_gives_up_is_a_missing_proof():
+    need = NotUnderstood("this rule", ir.Span("a.py", 3)).need
+    assert is_missing_proof(f"open need: {need}")
+    assert not is_missing_proof("open need: a.py:3: b is lost")
