@@ -100,8 +100,10 @@ class JoinedNode(RemoteNode):
         if self._node is not None and self._node.stopped is not None:
             self._starts.clear()  # the node may start again, with another version of the program
         starting = asyncio.ensure_future(self._starts.wait())
-        await asyncio.wait({starting, self._running}, return_when=asyncio.FIRST_COMPLETED)
-        starting.cancel()
+        try:
+            await asyncio.wait({starting, self._running}, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            starting.cancel()
         if self._running.done():
             raise NodeUnavailable(f"the node has stopped: {self._running.result()}")
         node = self._node
