@@ -1,12 +1,15 @@
 """What one more element of a large `SetUnion` or `ORSet` costs, beside a tenth of the size.
 
 Each element has its own tick in the engine.  The tick updates the size, and sends the increase to a
-peer.  With a durable table, it also packs the changes as for a commit.
+peer.  With a durable table, its changes go to a store, which commits ten ticks together.
 """
 
 import time
 from collections.abc import Iterator
+from contextlib import closing
 from importlib.util import find_spec
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from benchmarks.row import Row, beside
 from benchmarks.ticks import evaluator
@@ -21,6 +24,8 @@ from bloomish import (
     table,
     variables,
 )
+from bloomish.lattices.values import Values
+from bloomish.runtime.store.store import Store
 
 item, items = variables("item items")
 
@@ -43,20 +48,26 @@ def program(is_tagged: bool, is_durable: bool) -> type[Program]:
 
 
 def _microseconds(is_tagged: bool, is_durable: bool, size: int) -> float:
-    """Return the mean processor time of an element, while the set grows by a fifth at most."""
+    """Return the mean processor time of an element, while the set grows by a fifth."""
     node = evaluator(program(is_tagged, is_durable))
     wires = {one.wire for one in node.program.collections if one.kind == "channel"}
     node.set_absorbed("peer", wires, True)
     node.insert("add", [(2 * number,) for number in range(size)])
-    count = 20 if is_durable else size // 5
+    count = size // 5
     began = 0.0
-    for number in range(-1, count):
-        node.insert("add", [(2 * (number * 7_919 % size) + 1,)])
-        node.series(0.0, 1, 1.0)
-        node.frames()
-        if number < 0:  # the first tick has built the whole set
-            began = time.process_time()
-    return 1e6 * (time.process_time() - began) / count
+    with (
+        TemporaryDirectory() as folder,
+        closing(Store(Path(folder, "a.sqlite"), "a", node.program, Values())) as store,
+    ):
+        for number in range(-1, count):
+            node.insert("add", [(2 * (number * 7_919 % size) + 1,)])
+            store.apply(node.series(0.0, 1, 1.0).packed)
+            node.frames()
+            if number % 10 == 9:
+                store.commit()
+            if number < 0:  # the first tick has built the whole set
+                began = time.process_time()
+        return 1e6 * (time.process_time() - began) / count
 
 
 def run(quick: bool) -> Iterator[Row]:

@@ -41,7 +41,7 @@ class Net:
 class Translator:
     def __init__(self, tables: Sequence[tuple[str, bytes, Sequence[bool]]]) -> None: ...
     def translate(
-        self, joined: bytes, long: dict[int, tuple[int, bytes]], wanted: bool
+        self, joined: bytes, long: dict[int, Any], wanted: bool
     ) -> list[tuple[str, list[Any], list[Any], int]] | None: ...
 
 class Pages:

@@ -5,13 +5,18 @@ row, and later removes each of these.  So the engine packs a *reference* with a 
 place. *Joined* changes are the changes of several tables in one byte string.  They begin with the
 *definitions* of their serial numbers, unless the journal already has these definitions.  A long
 value is bytes, a text, or a packed tuple without references, such as a batch of commands.
+
+A large set in a lattice is packed as a few of its elements, followed by references to its *layers*.
+These long values have the other elements.  A set that grows keeps most of its layers, so a journal
+holds them once.  Yet each change has the whole value, and no reader needs an earlier change.
 """
 
 import re
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from functools import cache, lru_cache, partial
+from itertools import chain
 from struct import Struct
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 import msgpack
 
@@ -30,17 +35,30 @@ _REFERENCE = Struct("<QI")
 """The layout of a reference to a long value: serial number and length."""
 _REFERENCES = re.compile(rb"(?=\xc7\x0c\x00(.{12}))", re.DOTALL)
 """Finds the content of each reference, and perhaps other bytes that look like one."""
+_LAYER_REFERENCE = Struct("<3xQ4x")
+"""A whole reference, of which only the serial number is read."""
 _ADDS_ONE = b"\x92\x90\x91"
 """The first bytes of packed changes that remove nothing and add one row."""
 _DEFINES = b"\xc1"
 """A byte that MessagePack never uses.  It begins the definition of a long value."""
 _DEFINITION = Struct("<cQBI")
 """The header of a definition: `_DEFINES`, the serial number, the form and the length."""
-_BYTES, _TEXT, TUPLE = range(3)
+_BYTES, _TEXT, TUPLE, LAYER = range(4)
 """The forms of long values."""
 
 Find = Callable[[int], object]
-"""Returns the long value with a serial number."""
+"""Returns the long value with a serial number.  A layer stays packed."""
+
+
+class LongBytes(Protocol):
+    """The bytes of a long value.  Those of a layer stay in the engine until they are needed."""
+
+    def __len__(self) -> int: ...
+    def __bytes__(self) -> bytes: ...
+
+
+Definitions = Mapping[int, tuple[int, LongBytes]]
+"""Long values by serial number: the form of each, and its bytes."""
 
 
 class LongValueLocation(NamedTuple):
@@ -66,6 +84,9 @@ class LongValues:
     def __init__(self) -> None:
         self._defined: dict[int, tuple[LongValueLocation, memoryview]] = {}
 
+    def __contains__(self, serial: object) -> bool:
+        return serial in self._defined
+
     def consume_definitions(self, joined: bytes) -> bytes:
         """Note the definitions at the start of joined changes, and return the remaining bytes."""
         places, tables = split_changes(joined)
@@ -83,25 +104,27 @@ class LongValues:
 class _Referring(bytes):
     """The packed changes of a table, with references."""
 
-    long: Mapping[int, tuple[int, bytes]]
+    long: Definitions
 
 
-def referring(packed: bytes, long: Mapping[int, tuple[int, bytes]]) -> bytes:
-    """Return changes together with the long values that they refer to.
-
-    Each long value is given as its form and its bytes.
-    """
+def referring(packed: bytes, long: Definitions) -> bytes:
+    """Return changes together with the long values that they refer to."""
     found = _Referring(packed)
     found.long = long
     return found
 
 
-def referenced_long_values(*packed: Mapping[str, bytes]) -> dict[int, tuple[int, bytes]]:
-    """Return the long values of some changes by serial number: the form of each, and its bytes."""
+def referenced_long_values(*packed: Mapping[str, bytes]) -> dict[int, tuple[int, LongBytes]]:
+    """Return the long values that some changes refer to."""
     referring = (
         rows for changes in packed for rows in changes.values() if type(rows) is _Referring
     )
     return {serial: value for rows in referring for serial, value in rows.long.items()}
+
+
+def has_layers(packed: bytes) -> bool:
+    """Return whether the changes of a table have a large set in a lattice."""
+    return type(packed) is _Referring and any(form == LAYER for form, _ in packed.long.values())
 
 
 def packed_size(packed: Mapping[str, bytes]) -> int:
@@ -123,7 +146,7 @@ def join_changes(*packed: Mapping[str, bytes], known: Container[int] = ()) -> by
     parts: list[bytes] = []
     for serial, (form, value) in referenced_long_values(*packed).items():
         if serial not in known:
-            parts += (_DEFINITION.pack(_DEFINES, serial, form, len(value)), value)
+            parts += (_DEFINITION.pack(_DEFINES, serial, form, len(value)), bytes(value))
     for changes in packed:
         for name, rows in changes.items():
             parts += (_packed_name(name), rows)
@@ -228,7 +251,11 @@ def _decode_extension(find: Find, mark: int, packed: bytes) -> object:
         return find(_REFERENCE.unpack(packed)[0])
     if mark != SET:
         return from_extension(mark, packed)
-    return set_of(_unpack(find, packed))
+    try:
+        return set_of(_unpack(find, packed))
+    except msgpack.ExtraData as more:
+        layers: Iterator[Any] = (find(*one) for one in _LAYER_REFERENCE.iter_unpack(more.extra))
+        return set_of(chain(more.unpacked, *(_unpack(find, layer) for layer in layers)))
 
 
 def _unpack(find: Find, packed: bytes | memoryview) -> Any:

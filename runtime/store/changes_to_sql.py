@@ -1,14 +1,15 @@
 """Turns packed changes into rows for SQL, and into changes of digests.
 
-The engine does this without unpacking the changes, unless they contain a set or a scalar.  Python
-translates those changes, and also reads the long values of a journal.
+The engine does this without unpacking the changes.  Python translates the unusual ones, and those
+that refer to a long text or tuple in a journal.
 """
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from bloomish.runtime.evaluate.changes import (
+    LAYER,
     Find,
     join_changes,
     referenced_long_values,
@@ -31,6 +32,16 @@ class SqlChanges(NamedTuple):
     """The amount that these changes add to the table's digest."""
 
 
+class _Layers(dict[int, Any]):
+    """Reads the layers of sets when the engine asks for them."""
+
+    def __init__(self, find: Find) -> None:
+        self._find = find
+
+    def __missing__(self, serial: int) -> tuple[int, object]:
+        return LAYER, self._find(serial)
+
+
 class ChangeTranslator:
     """Translates the changes of some tables."""
 
@@ -44,7 +55,7 @@ class ChangeTranslator:
 
     def rows(self, joined: bytes, find: Find) -> list[SqlChanges]:
         """Return the changes of each table.  `find` returns their long values."""
-        found = self._engine and self._engine.translate(joined, {}, True)
+        found = self._engine and self._engine.translate(joined, _Layers(find), True)
         return [*map(SqlChanges._make, found)] if found else self.translate_in_python(joined, find)
 
     def digest_deltas(self, commits: Sequence[Mapping[str, bytes]]) -> dict[str, int]:

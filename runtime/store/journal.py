@@ -31,8 +31,8 @@ if ENGINE:
 ROOM = 1 << 23
 """A journal with this many bytes is full, although its last commit may go beyond that."""
 LIGHT = 16
-"""A long text or bytes value counts towards `ROOM` with only 1/LIGHT of its size.  Such values stay
-on disk, and few of them reach SQLite.
+"""A long value other than a tuple counts towards `ROOM` with only 1/LIGHT of its size.  Such values
+stay on disk, and few of them reach SQLite.
 """
 STEP = 1 << 16
 """The file grows in steps of this many bytes, because a sync takes longer if the size has

@@ -1,10 +1,13 @@
-"""Finds the durable lattice values that grow without bound.  Each change writes the whole value."""
+"""Finds the durable lattice values that grow without bound, and are written whole each time."""
 
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir
 from bloomish.analysis.rule_cost_note import CostNote
 from bloomish.lattices.value_sizes import is_unbounded
+
+LAYERED = ("SetUnion", "ORSet")
+"""The lattices that a store writes in layers: see `runtime/evaluate/changes.py`."""
 
 
 def whole_value_notes(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterator[CostNote]:
@@ -18,7 +21,8 @@ def whole_value_notes(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterator
             continue
         has_key = any(column.key for column in table.columns)
         for column in table.columns:
-            if is_unbounded(column.type):
+            is_layered = isinstance(column.type, ir.Lattice) and column.type.name in LAYERED
+            if is_unbounded(column.type) and not is_layered:
                 text = (
                     f"{table.name} writes the whole value of {column.name} to disk at each change"
                 )

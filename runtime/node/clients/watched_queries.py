@@ -20,7 +20,7 @@ from bloomish.checks.call_footprints import (
 from bloomish.ir.service_structure import LAPSED, SERVING, Written
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.programs.serving.records import Pending
-from bloomish.runtime.evaluate.changes import join_changes, unpack_changes
+from bloomish.runtime.evaluate.changes import join_changes, packed_size, unpack_changes
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import pack
 
@@ -107,7 +107,9 @@ class WatchedQueries:
         watched = {name: packed[name] for name in packed.keys() & {PENDING, *self._waiters}}
         found: set[Waiter] = set()
         for name in [
-            table for table in watched if table != PENDING and len(watched[table]) > LARGE
+            table
+            for table in watched
+            if table != PENDING and packed_size({table: watched[table]}) > LARGE
         ]:
             del watched[name]
             found.update(self._waiters_affected_by(name, ()))

@@ -24,7 +24,7 @@ from bloomish import ir
 from bloomish.ir.json import parse_stored_program
 from bloomish.ir.scalars import to_extension
 from bloomish.ir.value_order import order_key
-from bloomish.runtime.evaluate.changes import SET, LongValues, unpack_changes
+from bloomish.runtime.evaluate.changes import LAYER, SET, LongValues, split_changes, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.net_changes import NetChanges
@@ -135,7 +135,9 @@ class CellWrites:
         if not joined:
             return
         size = sum(map(len, self._journal)) + len(joined)
-        if len(self._journal) < ENTRIES and size <= PART and len(joined) <= BULK:
+        fits = len(self._journal) < ENTRIES and size <= PART and len(joined) <= BULK
+        # A member of the previous release cannot read the layers of a set.
+        if fits and all(place.form != LAYER for place in split_changes(joined)[0].values()):
             self.contents[len(self._journal).to_bytes(_NUMBER)] = joined
             self._journal.append(joined)
         else:

@@ -7,16 +7,17 @@ sum.  Later scans run slowly, and correct the sum if memory has changed without 
 All work waits in a queue and happens in short steps, so that the node can work between them.
 """
 
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
 from sys import maxsize
 
-from bloomish.runtime.evaluate.changes import packed_size
+from bloomish.runtime.evaluate.changes import LongValues, has_layers, join_changes, packed_size
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.evaluate.row_selection import Selection
 from bloomish.runtime.store.changes_to_sql import ChangeTranslator
+from bloomish.runtime.store.net_changes import NetChanges
 from bloomish.runtime.store.sql_tables import DIGESTS, StoredTable, stored_table
 
 Digests = Mapping[str, str]
@@ -28,6 +29,8 @@ SCAN_BYTES = 1 << 18
 """How many bytes of rows one step of a scan reads."""
 SLOW_STEPS = 2
 """How many steps a later scan takes in each call of `advance_background_scan`."""
+HELD = 10_000
+"""How many changes of a table with a large set may wait for the next reading."""
 
 
 class TableDigests:
@@ -42,6 +45,9 @@ class TableDigests:
         """Whether commits report all changes.  Otherwise each reading needs a scan."""
         self._commits: list[dict[str, bytes]] = []
         """The changes that are not in the queue yet."""
+        self._held = defaultdict[str, list[bytes]](list)
+        """The changes of tables with a large set.  The digest of a row reads the whole set, so only
+        their net effect is added, and as late as possible."""
         self._queue: deque[Iterator[None]] = deque()
         self._written = Counter[str]()
         """For each table: the amount that changes have added to its digest since the start."""
@@ -53,12 +59,17 @@ class TableDigests:
     def record_commit(self, packed: Mapping[str, bytes]) -> None:
         """Record the changes of a commit, to add them to the digests later."""
         if self.follows_writes and (names := packed.keys() & self._tables):
-            self._commits.append({name: packed[name] for name in names})
+            held = {name for name in names if name in self._held or has_layers(packed[name])}
+            for name in held:
+                self._held[name].append(packed[name])
+            self._commits.append({name: packed[name] for name in names - held})
 
-    def enqueue_changes(self) -> None:
-        """Put the changes so far into the queue."""
+    def enqueue_changes(self, hold: int = HELD) -> None:
+        """Put the changes so far into the queue, except for `hold` of a table with a large set."""
+        for name in [name for name, changes in self._held.items() if len(changes) > hold]:
+            self._queue.append(self._add_net_effect(name, self._held.pop(name)))
         commits, self._commits = self._commits, []
-        if commits:
+        if any(commits):
             self._queue.append(self._add_commits(commits))
 
     def read(self, take: Callable[[Digests], None], scan: bool) -> None:
@@ -69,7 +80,7 @@ class TableDigests:
         The last tick must not have changed the tables.  A commit includes the rows of `<+` at once,
         but a scan sees them only after the next tick.
         """
-        self.enqueue_changes()
+        self.enqueue_changes(hold=0)
         is_needed = self._base is None or not self.follows_writes
         if is_needed or (scan and self._slow_scan is None):
             copies = self._evaluator.select([*map(Selection, self._tables)], maxsize)
@@ -92,6 +103,16 @@ class TableDigests:
     def _add_commits(self, commits: Sequence[Mapping[str, bytes]]) -> Iterator[None]:
         for batch in _chunk_commits(commits):
             self._written.update(self._translator.digest_deltas(batch))
+            yield
+
+    def _add_net_effect(self, name: str, changes: Sequence[bytes]) -> Iterator[None]:
+        long = LongValues()
+        net = NetChanges(self._tables, long.find_by_serial)
+        for packed in changes:
+            net.add(long.consume_definitions(join_changes({name: packed}, known=long)))
+            yield
+        for part in net:
+            self._written[name] += part.digest
             yield
 
     def _begin_scan(self, copies: Sequence[Iterator[list[Row]]], at_once: bool) -> Iterator[None]:

@@ -18,12 +18,13 @@ class Keeper(Program):
 @pytest.mark.parametrize(
     ("columns", "durable", "likelihoods"),
     [
-        ("items=SetUnion(int)", True, [True]),
-        ("items=ORSet(Address)", True, [True]),
+        ("items=MapUnion(str, Max(int))", True, [True]),
         ("items=MapUnion(Address, SetUnion(str))", True, [True]),
         ("k=Key(int), items=MapUnion(str, Max(int))", True, [False]),
-        ("items=SetUnion(int)", False, []),
-        ("items=SetUnion(Address)", True, []),
+        ("items=MapUnion(str, Max(int))", False, []),
+        ("items=MapUnion(Address, Max(int))", True, []),
+        ("items=SetUnion(int)", True, []),
+        ("items=ORSet(Address)", True, []),
         ("items=PNCounter", True, []),
         ("item=int", True, []),
     ],

@@ -12,7 +12,7 @@ use crate::node::traffic_counters::{Calls, Sent};
 use crate::node::watch_updates::Updates;
 use crate::python::delivery::Delivery;
 use crate::python::native_core::{PythonPolicy, named};
-use crate::python::node::Node;
+use crate::python::node::{Layer, Node};
 use crate::store::journal::{Changes, Journal};
 use crate::values::word::Mixer;
 use hashbrown::HashSet;
@@ -267,8 +267,12 @@ fn changes_of(engine: &Engine, packed: &Bound<'_, PyDict>) -> PyResult<Vec<Chang
         let mut long = Vec::new();
         if !rows.is_exact_instance_of::<PyBytes>() {
             for (serial, value) in rows.getattr("long")?.cast_into::<PyDict>()? {
-                let (form, bytes): (u8, Bound<PyBytes>) = value.extract()?;
-                long.push((serial.extract()?, form, Arc::from(bytes.as_bytes())));
+                let (form, bytes): (u8, Bound<PyAny>) = value.extract()?;
+                let bytes = match bytes.cast::<Layer>() {
+                    Ok(layer) => Arc::clone(&layer.get().0),
+                    Err(_) => Arc::from(bytes.cast::<PyBytes>()?.as_bytes()),
+                };
+                long.push((serial.extract()?, form, bytes));
             }
         }
         found.push(Changes { table, rows: rows.cast::<PyBytes>()?.as_bytes().to_vec(), long });

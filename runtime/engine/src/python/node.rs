@@ -23,7 +23,7 @@ use crate::relations::row_selection::{Selection, Test};
 use crate::store::journal::{Changes, take_changes};
 use crate::store::pages::Pages;
 use crate::values::interner::Interner;
-use crate::values::long_value_references::{LongValues, Packer};
+use crate::values::long_value_references::{LAYER, LongValues, Packer};
 use crate::values::python_conversion::{
     Shared, convert_unchanged, from_python, row_to_python, to_python,
 };
@@ -39,6 +39,21 @@ use pyo3::types::{PyByteArray, PyBytes, PyDict, PyList, PyTuple};
 use pyo3::{PyTraverseError, PyVisit};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+/// The packed elements of a set's layer. Python copies them only if a journal lacks them.
+#[pyclass(frozen)]
+pub struct Layer(pub Arc<[u8]>);
+
+#[pymethods]
+impl Layer {
+    fn __len__(&self) -> usize {
+        self.0.len()
+    }
+
+    fn __bytes__(&self) -> &[u8] {
+        &self.0
+    }
+}
 
 /// A snapshot for Python. It keeps its node alive, because the node's interner holds its values.
 #[pyclass(frozen)]
@@ -287,6 +302,10 @@ impl Node {
             if !changes.long.is_empty() {
                 let values = PyDict::new(py);
                 for (serial, form, bytes) in &changes.long {
+                    if *form == LAYER {
+                        values.set_item(serial, (form, Layer(Arc::clone(bytes))))?;
+                        continue;
+                    }
                     let bytes = long.entry(*serial).or_insert_with(|| PyBytes::new(py, bytes));
                     values.set_item(serial, (form, &*bytes))?;
                 }

@@ -40,13 +40,14 @@ pub struct Changes {
 pub fn take_changes(engine: &mut Engine) -> Vec<Changes> {
     let (mut found, plan) = (Vec::new(), Arc::clone(&engine.plan));
     engine.take_durable(|table, sides, interner, long| {
-        let key = plan.relations[plan.tables[table].relation].key;
+        let relation = &plan.relations[plan.tables[table].relation];
         let room = ROW_BYTES * sides.iter().map(|side| side.live()).sum::<usize>();
         let (mut rows, mut packer) = (Vec::with_capacity(room), Packer::new(interner, long));
+        packer.has_lattices = !relation.merges.is_empty();
         put_array(&mut rows, 2);
         for side in sides {
             put_array(&mut rows, side.live());
-            side.rows().for_each(|row| packer.row(&mut rows, row, key));
+            side.rows().for_each(|row| packer.row(&mut rows, row, relation.key));
         }
         found.push(Changes { table, rows, long: packer.referred.into_values().collect() });
     });

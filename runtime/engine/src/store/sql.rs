@@ -5,6 +5,7 @@
 
 use crate::store::digest::{Sum, put_digits};
 use crate::store::json::{self, put_bytes, put_float, put_string};
+use crate::store::net_changes::skip;
 use crate::store::sqlite_values::Cell;
 use crate::values::long_value_references::{BYTES, REFERENCE_HEADER, SET, TEXT, TUPLE};
 use crate::values::scalar::{DECIMAL, Scalar};
@@ -12,7 +13,7 @@ use crate::values::wire::Reader;
 use crate::values::word::as_utf8;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
-use pyo3::types::{PyBytes, PyTuple};
+use pyo3::types::{PyBytes, PyDict, PyTuple};
 use std::collections::HashMap;
 use std::io::Write;
 
@@ -28,6 +29,8 @@ struct Source<'b, 'py> {
     py: Python<'py>,
     reader: Reader<'b>,
     long: &'b Long<'py>,
+    /// Has the layers of sets. It may read them only when they are asked for.
+    layers: &'b Bound<'py, PyAny>,
 }
 
 /// Sorts the elements of a set as `bloomish/ir/value_order.py` does. A float, a decimal and an inner set
@@ -72,11 +75,15 @@ impl Translator {
         &self,
         py: Python<'py>,
         joined: &[u8],
-        long: Long<'py>,
+        long: Bound<'py, PyDict>,
         wanted: bool,
     ) -> Option<Vec<(&str, Rows<'py>, Rows<'py>, u64)>> {
         let mut found: Vec<(&Table, [Side; 2])> = Vec::new();
-        let mut source = Source { py, reader: Reader::new(joined), long: &long };
+        let others = long
+            .iter()
+            .flat_map(|(serial, value)| Some((serial.extract().ok()?, value.extract().ok()?)));
+        let (layers, long) = (long.as_any(), &others.collect());
+        let mut source = Source { py, reader: Reader::new(joined), long, layers };
         let mut text = Vec::new();
         while !source.reader.at_end() {
             let name = source.reader.str().ok()?;
@@ -128,7 +135,7 @@ impl<'py> Side<'py> {
     }
 }
 
-impl<'b> Source<'b, '_> {
+impl<'b, 'py> Source<'b, 'py> {
     /// Read a value for a column that does not hold JSON.
     fn plain<'t>(&mut self, text: &'t mut Vec<u8>) -> Option<Cell<'t>>
     where
@@ -187,14 +194,17 @@ impl<'b> Source<'b, '_> {
 
     /// Write the packed elements of a set in their order. Python packs them in any order.
     fn put_set(&self, text: &mut Vec<u8>, packed: &'b [u8], depth: usize) -> Option<()> {
-        let [mut ranks, mut values] =
-            [packed; 2].map(|it| Source { reader: Reader::new(it), ..*self });
+        let layers = self.read_layers(packed)?;
         let (mut texts, mut elements) = (Vec::new(), Vec::new());
-        ranks.reader.array().ok()?;
-        for _ in 0..values.reader.array().ok()? {
-            let start = texts.len();
-            values.put_json(&mut texts, depth)?;
-            elements.push((ranks.rank()?, start, texts.len()));
+        for packed in layers.iter().map(|layer| layer.as_bytes()).chain([packed]) {
+            let [mut ranks, mut values] =
+                [packed; 2].map(|it| Source { reader: Reader::new(it), ..*self });
+            ranks.reader.array().ok()?;
+            for _ in 0..values.reader.array().ok()? {
+                let start = texts.len();
+                values.put_json(&mut texts, depth)?;
+                elements.push((ranks.rank()?, start, texts.len()));
+            }
         }
         elements.sort_unstable();
         text.extend(json::SET.bytes().chain(*b"["));
@@ -204,6 +214,17 @@ impl<'b> Source<'b, '_> {
         }
         text.extend(b"]}");
         Some(())
+    }
+
+    /// Return the layers that a packed set refers to after its own elements.
+    fn read_layers(&self, mut packed: &[u8]) -> Option<Vec<Bound<'py, PyBytes>>> {
+        skip(&mut packed)?;
+        let (mut reader, mut layers) = (Reader::new(packed), Vec::new());
+        while !reader.at_end() {
+            let layer = self.layers.get_item(read_serial(&mut reader)?).ok()?.get_item(1).ok()?;
+            layers.push(self.py.get_type::<PyBytes>().call1((layer,)).ok()?.cast_into().ok()?);
+        }
+        Some(layers)
     }
 
     /// Read a value that `put_json` has accepted, and that is therefore not too deep.
@@ -255,10 +276,14 @@ impl<'b> Source<'b, '_> {
 
     /// Read a reference. Return the form and the bytes of its value.
     fn read_reference(&mut self) -> Option<(u8, &'b [u8])> {
-        self.reader.expect(&REFERENCE_HEADER).ok()?;
-        let serial = u64::from_le_bytes(*self.reader.take(12).ok()?.first_chunk()?);
+        let serial = read_serial(&mut self.reader)?;
         self.long.get(&serial).map(|(form, bytes)| (*form, bytes.as_bytes()))
     }
+}
+
+fn read_serial(reader: &mut Reader<'_>) -> Option<u64> {
+    reader.expect(&REFERENCE_HEADER).ok()?;
+    Some(u64::from_le_bytes(*reader.take(12).ok()?.first_chunk()?))
 }
 
 fn long_cell((form, bytes): (u8, &[u8])) -> Option<Cell<'_>> {

@@ -3,6 +3,9 @@
 //! `runtime/evaluate/changes.py` defines the format. A log stores each batch as a vote and as an
 //! entry, and later removes both, so the same value is written four times. With references, a long
 //! value is packed or copied only once.
+//!
+//! The layers of a large set in a lattice are long values, too. Two versions of the set share most
+//! of them (`layered_sets.rs`), so one more element does not write the set again.
 
 use crate::values::interner::{Interner, next_serial};
 use crate::values::wire::{put_array, put_length, put_word};
@@ -24,10 +27,18 @@ const LONG_BYTES: usize = 1 << 10;
 /// How many bytes of long values are cached. A tuple that has left the cache gets a new serial
 /// number.
 const REMEMBERED: usize = 1 << 22;
+/// A layer of this many bytes stays beside the cache for as long as it is in use.
+const KEPT: usize = 1 << 16;
+/// A set with this many elements is written as its layers. Only its value decides that, because a
+/// checkpoint expects a row to have a reference either always or never.
+const LAYERED_ITEMS: usize = 1 << 10;
+/// A smaller layer is written in place.
+const LAYER_ITEMS: usize = 16;
 /// The forms of long values.
 pub const BYTES: u8 = 0;
 pub const TEXT: u8 = 1;
 pub const TUPLE: u8 = 2;
+pub const LAYER: u8 = 3;
 
 /// What a reference stands for: the serial number, the form and the bytes of a value.
 pub type Long = (u64, u8, Arc<[u8]>);
@@ -36,7 +47,7 @@ pub type Long = (u64, u8, Arc<[u8]>);
 #[derive(Default)]
 pub struct LongValues {
     known: HashMap<Word, Long, Mixer>,
-    /// Their words, the oldest first.
+    /// Their words, the oldest first, without the `KEPT` layers.
     order: VecDeque<Word>,
     bytes: usize,
 }
@@ -47,8 +58,10 @@ impl LongValues {
             let oldest = self.order.pop_front().and_then(|word| self.known.remove(&word));
             self.bytes -= oldest.expect("some value has these bytes").2.len();
         }
-        self.bytes += long.2.len();
-        self.order.push_back(word);
+        if long.1 != LAYER || long.2.len() < KEPT {
+            self.bytes += long.2.len();
+            self.order.push_back(word);
+        }
         self.known.insert(word, long.clone());
         long
     }
@@ -57,7 +70,7 @@ impl LongValues {
     pub fn forget_unmarked(&mut self, interner: &Interner) {
         self.known.retain(|&word, _| interner.is_marked(word));
         self.order.retain(|&word| interner.is_marked(word));
-        self.bytes = self.known.values().map(|long| long.2.len()).sum();
+        self.bytes = self.order.iter().map(|word| self.known[word].2.len()).sum();
     }
 }
 
@@ -69,11 +82,13 @@ pub struct Packer<'i> {
     pub referred: BTreeMap<u64, Long>,
     /// How many references were written.
     references: usize,
+    /// Whether the rows have lattices, whose sets grow.
+    pub has_lattices: bool,
 }
 
 impl<'i> Packer<'i> {
     pub fn new(interner: &'i Interner, long: &'i mut LongValues) -> Packer<'i> {
-        Packer { interner, long, referred: BTreeMap::new(), references: 0 }
+        Packer { interner, long, referred: BTreeMap::new(), references: 0, has_lattices: false }
     }
 
     /// Write a row. Its first `key` values have no references, so that equal keys have equal bytes.
@@ -90,6 +105,9 @@ impl<'i> Packer<'i> {
     fn value(&mut self, out: &mut Vec<u8>, word: Word, refers: bool) {
         let interner = self.interner;
         let key = if refers { 0 } else { usize::MAX };
+        if refers && self.has_lattices && interner.set_len(word) >= LAYERED_ITEMS {
+            return self.layered_set(out, word);
+        }
         let (form, bytes) = match interner.value(word) {
             Value::Tuple(items) if refers && items.len() >= LONG_ITEMS => {
                 return self.wide_tuple(out, word, items);
@@ -98,9 +116,7 @@ impl<'i> Packer<'i> {
             Value::Set(items) => {
                 let mut content = Vec::new();
                 self.row(&mut content, items, key);
-                put_length(out, content.len(), (0, 0), [Some(0xC7), Some(0xC8), Some(0xC9)]);
-                out.push(SET);
-                return out.extend_from_slice(&content);
+                return put_set(out, &content);
             }
             Value::Str(Text::Long(text)) if refers => (TEXT, text.as_bytes()),
             Value::Bytes(bytes) if refers => (BYTES, bytes),
@@ -112,6 +128,25 @@ impl<'i> Packer<'i> {
         let known = self.long.known.get(&word).cloned();
         let long = known.unwrap_or_else(|| self.long.add(word, (serial, form, bytes.into())));
         self.refer(out, long);
+    }
+
+    /// Write the elements of the small layers, and then a reference to each other layer.
+    fn layered_set(&mut self, out: &mut Vec<u8>, set: Word) {
+        let interner = self.interner;
+        let (small, large): (Vec<Word>, Vec<Word>) =
+            interner.layers(&set).iter().partition(|&&layer| interner.set_len(layer) < LAYER_ITEMS);
+        let items = small.into_iter().flat_map(|layer| interner.set_items(layer));
+        let mut content = Vec::new();
+        self.row(&mut content, &items.copied().collect::<Vec<_>>(), 0);
+        for layer in large {
+            let long = self.long.known.get(&layer).cloned().unwrap_or_else(|| {
+                let mut packed = Vec::new();
+                self.row(&mut packed, interner.set_items(layer), usize::MAX);
+                self.long.add(layer, (next_serial(), LAYER, packed.into()))
+            });
+            self.refer(&mut content, long);
+        }
+        put_set(out, &content);
     }
 
     /// Write a tuple that may be long.
@@ -137,4 +172,10 @@ impl<'i> Packer<'i> {
         self.referred.insert(long.0, long);
         self.references += 1;
     }
+}
+
+fn put_set(out: &mut Vec<u8>, content: &[u8]) {
+    put_length(out, content.len(), (0, 0), [Some(0xC7), Some(0xC8), Some(0xC9)]);
+    out.push(SET);
+    out.extend_from_slice(content);
 }
