@@ -125,6 +125,14 @@ def test_completion_imports_no_command():
         assert done.stdout.replace("plain,", "").split() == [*offered.split(), "False"]
 
 
+@pytest.mark.slow
+def test_a_node_imports_no_planner():
+    code = "import sys, bloomish.cli.node; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    costly = ("bloomish.analysis.coordinate", "bloomish.analysis.streams.time_order_queue", "z3")
+    assert "bloomish.runtime.node.startup" in loaded and {*loaded}.isdisjoint(costly)
+
+
 def test_each_command_that_reports_has_json():
     def has_json(name):
         options = commands()[name].params

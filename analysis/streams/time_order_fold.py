@@ -23,7 +23,7 @@ from dataclasses import replace
 from itertools import product
 
 from bloomish import ir
-from bloomish.analysis.streams.time_order_queue import COMMAND, delivery
+from bloomish.analysis.streams.time_order_queue import delivery
 from bloomish.analysis.streams.time_order_steps import (
     TIME,
     CannotFold,
@@ -46,7 +46,7 @@ from bloomish.analysis.streams.wait_insertion import (
     wildcard_atom,
 )
 from bloomish.ir.expression_rewriting import with_renamed_reads
-from bloomish.ir.inserted_waits import ORDER, inserted_paths
+from bloomish.ir.inserted_waits import COMMAND, ORDER, inserted_paths
 from bloomish.ir.walk import atoms_of
 
 FOLD = "-fold"
@@ -78,14 +78,12 @@ def why_not_folded(program: ir.Program) -> str:
 def with_fold(
     program: ir.Program, planned: ir.Program, pausing: str, most: int
 ) -> ir.Program | None:
-    """Return a program whose queue folds, or None if it has no queue that can.
+    """Return a program whose queue folds, or None if its queue cannot.
 
     `planned` is the same program without other runtime rules.  No tick folds while the collection
     `pausing` has a row.  The program need not have that collection.  Nor does a tick fold more
     than `most` waiting rows; the queue delivers these.
     """
-    if ORDER not in inserted_paths(planned):
-        return None
     try:
         steps = find_steps(planned)
     except CannotFold:

@@ -40,14 +40,9 @@ from bloomish.analysis.streams.window_analysis import (
     WindowAnalysis,
 )
 from bloomish.ir.expression_rewriting import with_renamed_reads
-from bloomish.ir.inserted_waits import NEXT, ORDER, flatten_name
+from bloomish.ir.inserted_waits import COMMAND, LATER, NEXT, ORDER, SHOWN, flatten_name
 from bloomish.ir.walk import atoms_of
 
-LATER = f"{ORDER}.later_"
-"""The name prefix of the rows that rules send to a timer."""
-SHOWN = f"{ORDER}.shown_"
-"""The name prefix of the rows of a final output."""
-COMMAND = ir.Var("command")
 NEVER = make_atom(f"{ORDER}.never", WILD)
 
 

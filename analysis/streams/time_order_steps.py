@@ -20,7 +20,7 @@ from itertools import product
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.streams.time_order_queue import LATER, SHOWN, delivery
+from bloomish.analysis.streams.time_order_queue import delivery
 from bloomish.analysis.streams.wait_insertion import BOOL, NEUTRAL, STR, WILD, YES
 from bloomish.checks.change_log_lookup import declared_change_logs
 from bloomish.checks.ephemeral_collections import SOURCES, is_volatile
@@ -28,9 +28,11 @@ from bloomish.checks.expression_types import TypeMismatch
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.expression_rewriting import transform_expr
 from bloomish.ir.inserted_waits import (
+    LATER,
     MODULES,
     NEXT,
     ORDER,
+    SHOWN,
     flatten_name,
     inserted_paths,
     is_inserted,

@@ -291,6 +291,8 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
     # Imports create many lasting objects, so a collection finds little.  So does an analysis.
     command = next(iter(sys.argv[1:] if arguments is None else arguments), "")
     gc.set_threshold(1_000_000 if command in ("check", "coordinate") else 50_000)
+    if command == "node":
+        gc.disable()  # until the node has started: see `serve_node`
     if command not in WARNING_COMMANDS:
         warnings.simplefilter("ignore", ProgramWarning, append=True)
     status = run(arguments)

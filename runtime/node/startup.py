@@ -25,8 +25,8 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, cast
 
 from bloomish import ir
-from bloomish.analysis.streams.time_order_fold import why_not_folded
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.inserted_waits import ORDER, inserted_paths
 from bloomish.ir.kept_state import is_stored
 from bloomish.ir.memoization import once_per_program
 from bloomish.ir.service_structure import DRAWN_KEY, FOLDER_ORIGIN
@@ -266,8 +266,11 @@ def make_node(
         context.log.addFilter(redact_log_record)
     if store and any(collection.name == FOLDER_ORIGIN for collection in program.collections):
         evaluator.insert(FOLDER_ORIGIN, [(folder_origin(store.path),)])
-    if why := why_not_folded(program):
-        context.log.info("the order of time takes a tick for each row of a key: %s", why)
+    if ORDER in inserted_paths(program):
+        from bloomish.analysis.streams.time_order_fold import why_not_folded
+
+        if why := why_not_folded(program):
+            context.log.info("the order of time takes a tick for each row of a key: %s", why)
     if version is not newest:
         context.log.info(
             "this replica goes on with the old rules until all replicas have the new version (%s)",

@@ -24,6 +24,7 @@ from hashlib import blake2b
 from itertools import chain
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, NamedTuple
+from urllib.parse import quote
 
 from bloomish import ir
 from bloomish.ir.json import serialize_program
@@ -130,6 +131,11 @@ def parse_commit_state(state: str) -> tuple[CommitId, OmittedRows | None]:
     return CommitId(int(number), bytes.fromhex(checksum)), omitted
 
 
+def file_uri(path: Path) -> str:
+    """Return the URI of a file.  `Path.as_uri` would let each node import an HTTP client."""
+    return f"file://{quote(bytes(path.absolute()))}"
+
+
 def insert_rows(
     db: sqlite3.Connection, table: str, rows: Sequence[SqlRow], verb: str = "INSERT OR FAIL"
 ) -> None:
@@ -229,7 +235,7 @@ class Database:
         # SQLite writes a journal only when it creates the file.  If the node was killed then,
         # SQLite must roll the file back before it can read it.
         journal = self.path.with_name(f"{self.path.name}-journal")
-        uri = f"{self.path.absolute().as_uri()}?mode={'rw' if journal.exists() else 'ro'}"
+        uri = f"{file_uri(self.path)}?mode={'rw' if journal.exists() else 'ro'}"
         opened = partial(sqlite3.connect, uri, timeout=1.0, uri=True, check_same_thread=False)
         try:
             with (

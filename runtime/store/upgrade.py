@@ -75,7 +75,7 @@ from bloomish.runtime.store.schema_compatibility import (
 )
 from bloomish.runtime.store.schema_rewrite import RewritableDatabase, rewrite_commit_id
 from bloomish.runtime.store.sql_tables import quote_identifier
-from bloomish.runtime.store.sqlite_database import FORMAT, META, NEXT, PROGRAM, RELEASE
+from bloomish.runtime.store.sqlite_database import FORMAT, META, NEXT, PROGRAM, RELEASE, file_uri
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.window_compatibility import changed_windows
 from bloomish.version import __version__
@@ -108,7 +108,7 @@ def saved_note(path: Path, name: str, is_alone: bool = False) -> str:
         return ""
     select = f"SELECT value FROM {quote_identifier(META)} WHERE name = ?"
     try:
-        uri = f"{path.absolute().as_uri()}?mode=ro&immutable={is_alone:d}"
+        uri = f"{file_uri(path)}?mode=ro&immutable={is_alone:d}"
         with closing(sqlite3.connect(uri, timeout=1.0, uri=True)) as db:
             found = db.execute(select, (name,)).fetchone()
     except sqlite3.Error as fault:

@@ -21,7 +21,6 @@ from dataclasses import dataclass, field, replace
 from typing import cast
 
 from bloomish import ir
-from bloomish.analysis.streams.time_order_queue import LATER, SHOWN
 from bloomish.analysis.streams.wait_insertion import (
     BOOL,
     STR,
@@ -38,7 +37,7 @@ from bloomish.checks.change_log_lookup import (
     declared_change_logs,
 )
 from bloomish.ir.graph_searches import reachable_from
-from bloomish.ir.inserted_waits import LATE, NEXT, ORDER, flatten_name, is_inserted
+from bloomish.ir.inserted_waits import LATE, LATER, NEXT, ORDER, SHOWN, flatten_name, is_inserted
 from bloomish.ir.pipe_collection_names import (
     ACCEPT_STALE_KEYS,
     DROPPED,

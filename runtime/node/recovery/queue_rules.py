@@ -17,10 +17,9 @@ that is split from one that is not.  The portions then have whole times.
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.analysis.streams.time_order_queue import COMMAND, SHOWN
 from bloomish.analysis.streams.wait_insertion import INT, WILD, make_atom, make_comparison
 from bloomish.ir.expression_rewriting import with_renamed_reads
-from bloomish.ir.inserted_waits import NEXT, ORDER, flatten_name, inserted_paths
+from bloomish.ir.inserted_waits import COMMAND, NEXT, ORDER, SHOWN, flatten_name, inserted_paths
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.node.recovery.rule_builder import RuleBuilder

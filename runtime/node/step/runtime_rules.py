@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.streams.time_order_fold import UNFOLD, with_fold
+from bloomish.ir.inserted_waits import ORDER, inserted_paths
 from bloomish.runtime.node.recovery.node_recovery import RecoveryRules, add_recovery_rules
 from bloomish.runtime.node.recovery.queue_rules import portion_size
 from bloomish.runtime.node.recovery.view_rules import SUSPENDED
@@ -37,7 +37,11 @@ def add_runtime_rules(program: ir.Program, folds: bool = True) -> tuple[ir.Progr
     )
     program = add_retention_rules(add_pause_rules(add_admission_rules(add_jump_rules(program))))
     program, recovery = add_recovery_rules(program, is_recorded=not folds)
-    most = FOLDED_PORTIONS * portion_size(planned)
-    if folds and (folding := with_fold(program, planned, SUSPENDED, most)):
-        return folding, replace(recovery, unfolding=[(UNFOLD, (True,))])
+    if folds and ORDER in inserted_paths(planned):
+        # Only this case imports the analysis of streams, which keeps the start of a node short.
+        from bloomish.analysis.streams.time_order_fold import UNFOLD, with_fold
+
+        most = FOLDED_PORTIONS * portion_size(planned)
+        if folding := with_fold(program, planned, SUSPENDED, most):
+            return folding, replace(recovery, unfolding=[(UNFOLD, (True,))])
     return program, recovery
