@@ -30,11 +30,6 @@ def plan_gaps(warnings: Iterable[str]) -> tuple[str, ...]:
     return tuple(gaps)
 
 
-def asks_for(warnings: Iterable[str], kind: str) -> bool:
-    """Return whether an `assume` line of some kind would answer a question of a plan."""
-    return any(is_question(gap) and f'`assume("{kind}"' in gap for gap in plan_gaps(warnings))
-
-
 def is_question(gap: str) -> bool:
     return gap.startswith(QUESTION)
 

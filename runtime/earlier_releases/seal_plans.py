@@ -25,6 +25,8 @@ from bloomish.runtime.store.errors import KNOWN_FAULT, MIGRATE
 from bloomish.targets.roles_and_nodes import target_roles
 
 log = logging.getLogger("bloomish.coordination")
+KEPT_SEALS = "kept"
+"""In `Version.seals`: they have no known fault, but no plan gives them."""
 OTHER_SEALS = (
     "keeps the coordination that its data was written with (its seals), unlike a new cluster"
 )
@@ -40,7 +42,7 @@ def with_stored_seals(newest: Version, file: ClusterFile, stored: StoredRules) -
     if saved is None or not seal_wiring(saved):
         return newest
     record = recorded_plan(path)
-    if record is not None and not record.has_own_rules:  # so the source was edited
+    if record is not None and record.seals not in (EARLY_SEALS, KEPT_SEALS):  # an ordinary edit
         return newest
     is_early = record.seals == EARLY_SEALS if record else may_have_early_seal(path)
     if _is_planned_again(saved, newest, file, name):
@@ -52,7 +54,7 @@ def with_stored_seals(newest: Version, file: ClusterFile, stored: StoredRules) -
     remark = FAULTY_SEALS if is_early else OTHER_SEALS
     log.warning("%s %s\n  help: %s", name, remark, MIGRATE)
     kept = recorded_choices(path) | newest.kept
-    seals = EARLY_SEALS if is_early else newest.seals
+    seals = EARLY_SEALS if is_early else KEPT_SEALS
     return replace(own_rules(saved, path, newest), remark=remark, kept=kept, seals=seals)
 
 

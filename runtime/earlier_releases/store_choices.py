@@ -7,15 +7,14 @@ from bloomish.runtime.store.sqlite_database import RELEASE
 from bloomish.runtime.store.upgrade import CHOICES, release_numbers, saved_note
 
 
+def predates(path: Path, release: str) -> bool:
+    """Return whether the last release to open a store was older than this one."""
+    return release_numbers(saved_note(path, RELEASE) or "0") < release_numbers(release)
+
+
 def is_early(path: Path) -> bool:
     """Return whether release 0.10.0 or an earlier one was the last to open a store."""
-    return release_numbers(saved_note(path, RELEASE) or "0") < release_numbers("0.11.0")
-
-
-def predates_records(path: Path) -> bool:
-    """Return whether release 0.11.0 or an earlier one was the last to open a store."""
-    release = saved_note(path, RELEASE) or "0"
-    return path.exists() and release_numbers(release) < release_numbers("0.12.0")
+    return predates(path, "0.11.0")
 
 
 def may_have_early_seal(path: Path) -> bool:

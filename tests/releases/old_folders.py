@@ -104,6 +104,21 @@ class RecordedCluster(Recorded):
         program = str(folder / f"{self.name}.py")
         return site_of(folder, program, *self.nodes, settings=self.settings, begins=False)
 
+    @contextmanager
+    def edited_site(self, parent, line="unused = scratch(number=int)"):
+        """Like `site`, after an update, and then an edit that has the stored rules planned.
+
+        The nodes have run one at a time, so the rows for their peers still wait.
+        """
+        with self.site(parent) as site:
+            for name in self.nodes:
+                if (site.folder / name / f"{name}.sqlite").exists():
+                    site.start(name)
+                    site.stop(name)
+            source = site.program.read_text()
+            site.program.write_text(source.replace("\ncluster =", f"\n    {line}\n\ncluster ="))
+            yield site
+
 
 def recorded(release):
     """Decorate a function that lets an `OldRelease` fill its folder."""

@@ -145,7 +145,7 @@ def test_a_store_keeps_its_log_through_a_change_of_the_rules(release, tmp_path, 
     changed.write_text(text.replace("    first_free <=", f"{added}    first_free <="))
     scenario = type("Changed", (SCENARIOS["one_desk"],), {"target": f"{changed}:one_desk"})
     asyncio.run(open_and_write(scenario, folder, **writes))
-    assert caplog.text.count("keeps the coordination") == 2
+    assert "desk-0 keeps the coordination that its data was written with (order" in caplog.text
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
-"""The channels of a cluster of release 0.9.0 gain their guarantees in place."""
+"""The channels of a cluster of release 0.9.0 gain their guarantees in place, at its first edit."""
 
 import pytest
 
@@ -51,7 +51,7 @@ def heartbeats(old):
 
 @pytest.mark.slow
 def test_requests_replies_and_heartbeats_go_on(tmp_path):
-    with heartbeats.site(tmp_path) as site:
+    with heartbeats.edited_site(tmp_path) as site:
         site.start(*NAMES)
         work(site.nodes, 2)
         assert "kept_plan" not in site.nodes[FRONT].status()

@@ -1,4 +1,4 @@
-"""Senders and receivers with and without a sender's order work together during an update."""
+"""Senders and receivers with and without a sender's order work together in a rolling change."""
 
 import asyncio
 from contextlib import AsyncExitStack
@@ -6,12 +6,13 @@ from contextlib import AsyncExitStack
 import pytest
 
 from tests.analysis.coordination.test_sender_order import PROGRAMS
-from tests.releases.test_data import eventually
+from tests.releases.test_data import eventually, run_newest
 from tests.releases.test_stored_plans import PATIENCE, file_for, new_nodes, processes
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 CLIENT, SERVER = "client-0", "server-0"
+UNUSED = "unused = scratch(number=int)"
 
 
 @pytest.mark.parametrize("first", [CLIENT, SERVER])
@@ -50,5 +51,17 @@ async def update(released, kind, first, tmp_path):
             await say(nodes | old, "def")
             await settle(nodes | old, "abcdef")
         nodes |= await new_nodes(stack, file, later)
+        await settle(nodes, "abcdef")
+    async with AsyncExitStack() as stack:  # an edit brings today's plan
+        async with AsyncExitStack() as unedited:
+            nodes = await new_nodes(unedited, file, later)
+            edited = source.replace("class Wire(Program):", "class Wire(Program):\n    " + UNUSED)
+            (tmp_path / f"{tmp_path.name}.py").write_text(edited)
+            nodes |= await new_nodes(stack, file, earlier)
+            await say(nodes, "ghi")
+            await settle(nodes, "abcdefghi")
+        nodes |= await new_nodes(stack, file, later)
+        await eventually(lambda: run_newest(nodes))
         await say(nodes, "zyx")
-        assert (await settle(nodes, "abcdefzyx")).endswith("zyx")
+        assert (await settle(nodes, "abcdefghizyx")).endswith("zyx")
+        assert "kept_plan" not in await nodes[SERVER].status()

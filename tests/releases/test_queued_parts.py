@@ -46,12 +46,10 @@ def queued_part(old):
         nodes["web-0"].insert("fund", [(1,)])  # it waits on the disk
 
 
-def test_an_update_gives_the_part_to_the_commit(tmp_path):
-    with queued_part.site(tmp_path) as site:
+def test_an_edit_gives_the_part_to_the_commit(tmp_path):
+    with queued_part.edited_site(tmp_path, 'assume("decides", cash)') as site:
         store = site.folder / "server-0" / "server-0.sqlite"
         assert queue_scopes(saved_program(store))
-        answer = '    assume("decides", cash)\n\ncluster ='
-        site.program.write_text(site.program.read_text().replace("\ncluster =", answer))
         for total, nodes in enumerate(updating(site), 3):
             has_rows(nodes["server-0"], "deposits", [("a", total - 1)])
             nodes["web-0"].insert("fund", [(1,)])

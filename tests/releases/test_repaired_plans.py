@@ -1,4 +1,4 @@
-"""A cluster that release 0.8.0 or 0.9.0 has stored gains the repairs of its plan in place."""
+"""A cluster that release 0.8.0 or 0.9.0 has stored gains the repairs of its plan at an edit."""
 
 from contextlib import suppress
 from functools import partial
@@ -111,8 +111,8 @@ news = recorded_cluster("0.8.0", HEADER + REPLIES.format(news=NEWS), *REGISTRIES
 
 @pytest.mark.sample("beside another voice")
 @pytest.mark.parametrize("stored", [replies, news], ids=["alone", "beside another voice"])
-def test_a_reply_counts_once_after_the_update(stored, tmp_path):
-    with stored.site(tmp_path) as site:
+def test_a_reply_counts_once_after_an_edit(stored, tmp_path):
+    with stored.edited_site(tmp_path) as site:
         site.start(*REGISTRIES)
         for name in REGISTRIES[:2]:
             until(partial(runs_new_rules, site.nodes[name]))
@@ -135,7 +135,7 @@ def queued_transfers(old):
 
 
 def test_a_commit_replaces_the_queue_of_one_node(tmp_path):
-    with queued_transfers.site(tmp_path) as site:
+    with queued_transfers.edited_site(tmp_path) as site:
         site.start("bank-0")
         site.stop("bank-0")
         site.start("bank-0", "teller-0")
@@ -162,8 +162,8 @@ shares = recorded_cluster("0.9.0", HEADER + SHARES, "server-0", "client-0")(post
     [(posts, [(2, 2), (3, 0), (4, 4)]), (shares, [(1, 1), (2, 2), (4, 4)])],
     ids=["a header comes first", "a failing output aborts"],
 )
-def test_two_rows_of_one_input_stay_together_after_the_update(stored, kept, tmp_path):
-    with stored.site(tmp_path) as site:
+def test_two_rows_of_one_input_stay_together_after_an_edit(stored, kept, tmp_path):
+    with stored.edited_site(tmp_path) as site:
         site.start(*stored.nodes)
         site.nodes["client-0"].insert("post", [(3, 0)])
         site.nodes["client-0"].insert("post", [(4, 4)])
@@ -194,7 +194,7 @@ top_ups, later_top_ups = (
 
 @pytest.mark.parametrize("stored", [top_ups, later_top_ups], ids=lambda stored: stored.release)
 def test_a_stored_queue_takes_the_retries_that_have_piled_up(stored, tmp_path):
-    with stored.site(tmp_path) as site:
+    with stored.edited_site(tmp_path) as site:
         site.start(*stored.nodes)
         site.nodes["kiosk-0"].insert("pay", [(3, "blue", 100)])
         until(lambda: site.rows("credit", "office-0") == [("blue", 111)])
@@ -238,7 +238,7 @@ def gossip(old):
 
 @pytest.mark.campaign
 def test_stored_gossip_goes_on_without_its_fifo_channel(tmp_path):
-    with gossip.site(tmp_path) as site:
+    with gossip.edited_site(tmp_path) as site:
         site.start(*gossip.nodes)
         site.nodes["drone-0"].insert("measure", [(40,)])
         for name in gossip.nodes:

@@ -1,4 +1,4 @@
-"""Clusters that release 0.8.0 has coordinated go on, and gain the later corrections."""
+"""Clusters that release 0.8.0 has coordinated go on, and an edit brings the later corrections."""
 
 import shutil
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -147,7 +147,7 @@ def test_a_stored_log_is_replayed_and_then_fires_once(tmp_path):
             found.add(steps - firings[0][1])
         return found.pop() if len(found) == 1 else None
 
-    with meters.site(tmp_path) as site:
+    with meters.edited_site(tmp_path) as site:
         stored = int((site.folder / "steps.txt").read_text())
         site.start(*METER_NAMES)
         until(lambda: all(map(runs_new_rules, site.nodes.values())), PATIENCE)
@@ -180,7 +180,7 @@ def test_stored_deciders_get_a_log_only_by_a_line(tmp_path):
         until(lambda: all(runs_new_rules(site.nodes[name]) for name in BOARDS), PATIENCE)
         hire(site.nodes, 2)
         for node in site.nodes.values():
-            assert "written with (order)" in node.status()["kept_plan"]
+            assert "known fault" in node.status()["kept_plan"]
 
     file = ClusterFile.read(site.file)
     for name in ("boss-0", "board-0"):

@@ -35,7 +35,7 @@ def test_no_transaction_is_lost_and_none_overdraws(tmp_path):
             and {name for name, _, _ in billed} == {name for name, _, _ in hosted}
         )
 
-    with in_doubt.site(tmp_path) as site:
+    with in_doubt.edited_site(tmp_path) as site:
         site.start(*NAMES)
         for count in (6, 9):
             start(site.nodes, range(count - 3, count))

@@ -297,18 +297,6 @@ def is_users(label: str) -> bool:
     return label.count(".") < 2
 
 
-def has_plain_queue(program: ir.Program) -> bool:
-    """Return whether a queue reads a channel that may repeat or reorder its rows."""
-    plain = {
-        collection.name
-        for collection in program.collections
-        if collection.kind == "channel" and not collection.fifo
-    }
-    submit = {f"{path}.submit" for path in queue_scopes(program)}
-    rules = (rule for rule in program.rules if rule.head in submit)
-    return any(atom.collection in plain for rule in rules for atom in atoms_of(rule))
-
-
 def _command_kinds(program: ir.Program) -> set[str]:
     """Return the kinds of commands that a program submits to an inserted log, or reads from one."""
     found: set[str] = set()

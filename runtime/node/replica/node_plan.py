@@ -3,6 +3,7 @@
 | the store | the node runs |
 |---|---|
 | has the record of this source | the recorded steps, or the stored rules if these no longer fit |
+| is older than records | the stored rules, unless the source was edited |
 | has another record, or none | a new plan that keeps the stored coordination, or the stored rules |
 | is missing | the plan of a new cluster, unless its peers run another: see `adopted_plan.py` |
 """
@@ -24,6 +25,7 @@ from bloomish.analysis.load_with_coordination import (
 from bloomish.analysis.plan_gaps import plan_gaps
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.earlier_releases.seal_plans import with_stored_seals
+from bloomish.runtime.earlier_releases.unrecorded_plans import with_unrecorded_plan
 from bloomish.runtime.earlier_releases.window_plans import with_stored_windows
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.storage_program import require_replicable, storage_program_for
@@ -129,7 +131,8 @@ def _plan_anew(
         log.warning("%s %s", node, version.remark)
     if data is not None:
         stored = find_stored_rules(data, node, name)
-        version = with_stored_seals(with_stored_windows(version, file, stored), file, stored)
+        own = with_unrecorded_plan(version, file, declared, stored)
+        version = own or with_stored_seals(with_stored_windows(version, file, stored), file, stored)
         if not version.has_own_rules:
             found = with_stored_plan(version, file, stored, refusal is not None)
             version = replace(found, seals=version.seals)

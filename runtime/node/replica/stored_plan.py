@@ -1,16 +1,15 @@
 """Lets a node keep the coordination that is in its store.
 
-A later release may plan otherwise: it proves that some messages need no log, or gives a role a
-queue instead.  So may a new version of the user's rules.  But the inserted tables hold data, such
-as commands that only some replicas have applied.  So the stored logs and commits count as the
-author's word, and the program is planned again with them.  If even that plan lacks some of them,
-the node goes on with the program in its store, for as long as the user's rules are the same.  All
-roles must keep the same commit, so each store also notes the parts of the other roles.
+The plan for edited rules may differ: it proves that some messages need no log, or gives a role a
+queue instead.  But the inserted tables hold data, such as commands that only some replicas have
+applied.  So the stored logs and commits count as the author's word, and the program is planned
+again with them.  If even that plan lacks some of them, the node goes on with the program in its
+store, for as long as its own rules are the same.  All roles must keep the same commit, so each
+store also notes the parts of the other roles.
 
 If the new plan only adds coordination, no data is lost.  So all nodes use the new plan, including
-nodes without a store.  But only an edit or `migrate` adds a log, because copies may differ.  If a
-channel becomes a part of transactions, senders may still have rows of that channel on their disks.
-So the receiver still takes these, each as a transaction of its own.
+nodes without a store.  If a channel becomes a part of transactions, senders may still have rows of
+that channel on their disks.  So the receiver still takes these, each as a transaction of its own.
 
 A new plan numbers its mechanisms by the order of the features, so an edit plans the stored features
 first: see `StoredPlan.places`.  A node also leaves each stored command in its queue if another
@@ -22,7 +21,6 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
-from functools import partial
 
 from bloomish import ir
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
@@ -30,13 +28,12 @@ from bloomish.analysis.load_with_coordination import (
     load_with_stored_plan,
     split_faults,
 )
-from bloomish.analysis.plan_gaps import OPEN_NEED, asks_for, plan_gaps
+from bloomish.analysis.plan_gaps import OPEN_NEED, plan_gaps
 from bloomish.ir.expression_rewriting import transform_rule
 from bloomish.ir.kept_state import serial_queues
 from bloomish.ir.rule_origins import SEAL
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.earlier_releases.format_2_logs import with_logs_of_format_2
-from bloomish.runtime.earlier_releases.store_choices import predates_records
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.inserted_mechanisms import (
@@ -44,7 +41,6 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     commit_roles,
     commit_texts,
     dropped_coordination,
-    has_plain_queue,
     has_same_coordination,
     moved_commands,
     packed_channels,
@@ -79,8 +75,7 @@ def with_stored_plan(
 
     Otherwise return `newest`.  If its plan `is_refused`, `newest` has no coordination at all.
     """
-    has_answers = _keeps_its_answers(newest, file, stored)
-    if not file.spec.coordinate or (file.spec.mechanism and not (is_refused or has_answers)):
+    if not file.spec.coordinate or (file.spec.mechanism and not is_refused):
         return newest
     name, path, saved = stored
     if saved is None:
@@ -88,8 +83,6 @@ def with_stored_plan(
     parts = recorded_choices(path).parts
     gone = dropped_coordination(saved, newest.program) or _dropped_parts(parts, newest, file)
     gone |= packed_channels(newest.program) & single_row_channels(saved)
-    if has_answers:
-        is_refused, gone = True, {"its transactions and votes, until you answer the questions"}
     version: Version | None = newest
     order = StoredPlan(places=newest.kept.places)
     if is_refused:
@@ -100,10 +93,6 @@ def with_stored_plan(
         )
     elif channels_replaced_by_parts(saved, newest.program):
         version = plan_like_stored(saved, newest.program, file, name, order) or newest
-    record, source = recorded_plan(path), source_of(file, name)
-    if version and predates_records(path) and was_derived_from(saved, source):
-        if unlike := _unlike_peers(saved, version.program, source, file):
-            version, gone = None, unlike
     if version and not gone:
         if stored_mechanisms(newest.program, name).logs and not stored_mechanisms(saved, name).logs:
             log.warning(
@@ -116,9 +105,10 @@ def with_stored_plan(
     remark = STORED_PLAN_REMARK.format(", ".join(sorted(gone)) or "its plan is refused now")
     fix = "if you add a node with an empty disk, start it while this one runs"
     if version is None:
+        record = recorded_plan(path)
         # An edit of the receiver may end whole messages.  Their sender must then follow it.
         follows_edit = record and packed_channels(saved) & single_row_channels(newest.program)
-        if (follows_edit and not is_refused) or not was_derived_from(saved, source):
+        if (follows_edit and not is_refused) or not was_derived_from(saved, source_of(file, name)):
             if record and record.has_own_rules:
                 raise edit_refusal(name)
             if moved := moved_commands(saved, newest.program):
@@ -130,8 +120,8 @@ def with_stored_plan(
             return newest  # `open_version` reports what does not fit
         kept = stored_mechanisms(saved, name) | StoredPlan(parts=parts)
         version = replace(own_rules(saved, path, newest), kept=kept, cluster_parts=parts, gaps=None)
-        if has_plain_queue(saved):
-            remark = f"{KNOWN_FAULT}it {remark}; its queues may take a repeated message twice"
+        if record and record.remark.startswith(KNOWN_FAULT):
+            remark = record.remark
         elif packed_channels(newest.program) & single_row_channels(saved):
             remark = f"{KNOWN_FAULT}it {remark}; it takes the rows of one message one by one"
         fix = f"to change the program or to add a node, first {MIGRATE}"
@@ -149,38 +139,12 @@ def with_stored_plan(
     return replace(version, remark=remark)
 
 
-def _keeps_its_answers(newest: Version, file: ClusterFile, stored: StoredRules) -> bool:
-    """Return whether the rules of a store answer what a plan for the same source would ask."""
-    name, path, saved = stored
-    if saved is None or newest.planned is None or recorded_plan(path):
-        return False
-    asks = partial(asks_for, newest.planned.warnings)
-    has_votes = recorded_choices(path).parts | transaction_parts([saved])
-    is_open = asks("apart") or bool(has_votes and asks("decides"))
-    return is_open and was_derived_from(saved, source_of(file, name))
-
-
 def edit_refusal(name: str) -> StoreError:
     """Return the error for an edit of a node that runs the rules in its store."""
     return StoreError(
         f"{name} cannot take edited rules, because no plan has the coordination of its store",
         fix=MIGRATE,
     )
-
-
-def _unlike_peers(
-    saved: ir.Program, program: ir.Program, source: ir.Program, file: ClusterFile
-) -> set[str]:
-    """Return the changes of a plan that a peer which runs its stored rules would not follow."""
-    before, after = (stored_mechanisms(one, "") for one in (saved, program))
-    channels = {one.wire for one in source.collections if one.kind == "channel"}
-    logged = (after.commands - before.commands - {*queue_paths(program)}) & channels
-    roles = (commit_roles(saved) - commit_roles(program)) & {*map(role_name, file.nodes)}
-    return {
-        *(f"no log at {role}" for role in after.logs.keys() - before.logs.keys()),
-        *(f"no log for {label}" for label in logged if before.logs),
-        *(f"a commit with {role}" for role in roles),
-    }
 
 
 def source_of(file: ClusterFile, name: str) -> ir.Program:
