@@ -12,7 +12,7 @@ permanently.  So without TLS, the two sides of a connection may agree to end eac
 CRC-32.
 
 A HELLO asks for that with `checksums: true`.  A node says the same in its WELCOME, unless it uses
-TLS or an older release.  The last field of the WELCOME is then `checksum`: the CRC-32 of the HELLO
+TLS.  The last field of the WELCOME is then `checksum`: the CRC-32 of the HELLO
 message, followed by the WELCOME message without these four bytes.  Each later frame, in both
 directions, ends with the CRC-32 of its message, and its length includes these four bytes.  The
 checksum is zlib's, big-endian.  A side that finds a wrong or missing one closes the connection.

@@ -322,9 +322,7 @@ class InboundConnection(FramedConnection):
             self._checked_hello = body
         claimed = str(hello["from"])
         if claimed:
-            self.origin = Origin.from_handshake(
-                {"identity": ""} | hello
-            )  # older releases send none
+            self.origin = Origin.from_handshake({"identity": ""} | hello)
         if hello["protocol"] != PROTOCOL:
             self._refuse_connection(
                 f"it uses protocol version {hello['protocol']}, this node version {PROTOCOL}"

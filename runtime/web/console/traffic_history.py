@@ -118,7 +118,7 @@ class TrafficHistory:
 
 
 def traffic_counts(status: Status | str) -> TrafficStatus | None:
-    """Return the counts in a status.  A node that is down has none, nor has an older release."""
+    """Return the counts in a status.  A node that is down has none."""
     return None if isinstance(status, str) else status.get("traffic")
 
 
