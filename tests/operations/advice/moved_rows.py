@@ -9,7 +9,7 @@ import shutil
 from dataclasses import replace
 from pathlib import Path
 
-from tests.operations.advice.kinds import GROUP, LOG, SERVICE
+from tests.operations.advice.kinds import GROUP, LOG, NO_LOG, SERVICE
 from tests.operations.advice.scenario import scenario
 from tests.waiting import until
 
@@ -50,6 +50,22 @@ def a_role_that_gets_a_log(site):
     said = site.logged("gets a log")
     site.status("choose a replica")
     site.follow("the one that is right: `bloomish admin repair", said, NAME=site.first)
+
+
+@scenario(NO_LOG, begins=False)
+def a_node_that_has_begun_in_another_mode(site):
+    site.start(*site.replicas)
+    site.stop(*site.replicas)
+    site.install(replace(NO_LOG, settings="# no line says whether to coordinate"))
+    site.start("front-0", is_loaded=False)  # no peer runs that could tell it the mode
+    site.put("first")
+    site.start(*site.replicas, is_loaded=False)
+    said = site.status("as written. So they exchange no rows")
+    site.stop(*site.running)
+    phrase = "`bloomish migrate ... and keeps the rows that"
+    site.follow(phrase, said, DIR="state/{node}", NEW="new/{node}")
+    site.data = "new"
+    site.start(*site.names, is_loaded=False)
 
 
 @scenario(LOG)

@@ -24,6 +24,7 @@ from bloomish.ir.memoization import forget_all
 from bloomish.runtime.client.blocking_proxy import BackgroundLoop
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.listener import node_listener
+from bloomish.runtime.node.replica.cluster_mode import with_mode_of_node
 from bloomish.runtime.node.replica.node_plan import load_node_program
 from bloomish.runtime.node.startup import NodeOptions, run_until_stopped
 from bloomish.runtime.node.step.event_loop import EventLoop
@@ -158,7 +159,8 @@ class Site(ExitStack):
                 LOADED[key] = load_node_program(cluster, name)
             given = NodeOptions(Path(folder or self.folder(name)).absolute(), **options)
             program = LOADED[key] if is_loaded else None
-            self.running[name] = RunningNode(cluster, name, given, program)
+            own = asyncio.run(with_mode_of_node(cluster, name, given.data))
+            self.running[name] = RunningNode(own, name, given, program)
 
     def stop(self, *names):
         for name in names:
