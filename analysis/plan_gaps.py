@@ -14,8 +14,9 @@ QUESTION = "question: "
 NOT_FOLLOWED = "the audit must be able to follow "
 UNPROVED_COPIES = "replicas with equal logs are not proved to hold equal copies of "
 NOT_PROVED = "even with `--coordinate`, these are not proved: "
-HAS_WARNED = "BLOOMISH_HAS_WARNED"
-"""The variable by which `run` and `launch` tell their nodes that they have shown the gaps."""
+IS_LAUNCHED = "BLOOMISH_IS_LAUNCHED"
+"""The variable by which `run` and `launch` tell their nodes that they have shown the gaps, and
+chosen the mode."""
 _PLACES = re.compile(r"(?<=: )[^:]*:\d+(?=: )|\S+:\d+(?:, \d+)*")
 
 

@@ -26,9 +26,8 @@ from bloomish.runtime.operate.backup_files import is_backup
 from bloomish.runtime.operate.backup_rotation import kept_backup_warning
 from bloomish.runtime.operate.cluster_backup import ClusterBackupResult, Say, take_cluster_backup
 from bloomish.runtime.operate.cluster_choices import (
+    as_it_runs,
     roles_with_choices,
-    running_choices,
-    with_running_mode,
 )
 from bloomish.runtime.operate.continuous.backup_folder import require_unreserved_file_name
 from bloomish.runtime.operate.continuous.follow_loop import run_continuous_backup
@@ -162,9 +161,9 @@ def backup(
         )
     require_replaceable(target, "backup", is_backup)
     require_unreserved_file_name(resolve_links(target))
-    file = asyncio.run(with_running_mode(ClusterFile.read(cluster_file)))
+    file, kept = asyncio.run(as_it_runs(ClusterFile.read(cluster_file)))
     fresh = target_roles(load_target(file.spec), tuple(file.nodes))
-    declared = roles_with_choices(file, asyncio.run(running_choices(file)))
+    declared = roles_with_choices(file, kept)
     if all_nodes or not (group or log_only or (has_one_log(fresh) and has_one_log(declared))):
         return _back_up_all_nodes(file, declared, target, chosen)
     replicas = BackupReplicas.from_roles(declared, group)

@@ -23,7 +23,7 @@ from bloomish.analysis.load_with_coordination import (
     require_complete_plan,
     take_planner_report,
 )
-from bloomish.analysis.plan_gaps import HAS_WARNED, added_gaps, plan_gaps
+from bloomish.analysis.plan_gaps import IS_LAUNCHED, added_gaps, plan_gaps
 from bloomish.analysis.precomputed_plan import SPEC
 from bloomish.analysis.result_cache import cached_message, plan_cache_file
 from bloomish.ir.errors import BloomishError
@@ -71,7 +71,7 @@ async def require_plan_or_cluster(
     file: ClusterFile, name: str, data: Path | None, declared: Roles
 ) -> None:
     """Raise if a node would begin a new cluster whose plan has a gap, or is for other nodes."""
-    if HAS_WARNED in os.environ or (data and saved_note(data / f"{name}.sqlite", "format")):
+    if IS_LAUNCHED in os.environ or (data and saved_note(data / f"{name}.sqlite", "format")):
         return
     try:
         require_complete_plan(declared.target, "a new cluster")
@@ -113,7 +113,7 @@ def _require_planned_sizes(declared: Roles) -> None:
 
 def warn_of_gaps(name: str, gaps: Sequence[str]) -> None:
     """Log what the plan of a node leaves open."""
-    if gaps and HAS_WARNED not in os.environ:
+    if gaps and IS_LAUNCHED not in os.environ:
         log.warning(
             "%s starts, although its plan is incomplete:\n%s\n"
             "  help: change the rules or add the lines that close these gaps: see "

@@ -86,17 +86,13 @@ async def _told_choices(file: ClusterFile) -> list[NodeChoices | None]:
     return answers
 
 
-async def running_choices(file: ClusterFile) -> StoredPlan:
-    """Return the choices of the plan that the nodes run."""
-    answers = await _told_choices(file) if _has_inserted_plan(file) else []
-    return reduce(or_, (told.plan for told in answers if told), StoredPlan())
-
-
-async def with_running_mode(file: ClusterFile) -> ClusterFile:
-    """Return a file with the mode in which its nodes run."""
+async def as_it_runs(file: ClusterFile) -> tuple[ClusterFile, StoredPlan]:
+    """Return a file with the mode in which its nodes run, and the choices of their plan."""
     new = with_mode(file)
-    answers = await _told_choices(file) if new.has_default_mode else []
-    return file if answers and not any(answers) else new
+    answers = await _told_choices(file) if _has_inserted_plan(new) else []
+    if new.has_default_mode and answers and not any(answers):
+        return file, StoredPlan()
+    return new, reduce(or_, (told.plan for told in answers if told), StoredPlan())
 
 
 def with_mode_of_backup(file: ClusterFile, backup: Path) -> ClusterFile:

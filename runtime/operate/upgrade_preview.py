@@ -86,7 +86,7 @@ from bloomish.runtime.operate.backup_files import (
 )
 from bloomish.runtime.operate.cluster.command_client import as_client
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
-from bloomish.runtime.operate.cluster_choices import with_mode_of_backup, with_running_mode
+from bloomish.runtime.operate.cluster_choices import as_it_runs, with_mode_of_backup
 from bloomish.runtime.operate.mechanism_changes import MOVE, mechanism_changes
 from bloomish.runtime.operate.migrated_task_keys import rekeyed_tasks
 from bloomish.runtime.operate.restart_order import NewChannel, new_channels, restart_order
@@ -276,7 +276,7 @@ def _in_coming_mode(target: TargetSpec, old: Path) -> TargetSpec:
     if old.suffix == ".toml" and old.is_file():
         file = ClusterFile.read(old)
         file = replace(file, spec=replace(file.spec, text=target.text))
-        return asyncio.run(with_running_mode(file)).spec
+        return asyncio.run(as_it_runs(file))[0].spec
     file = ClusterFile(target, {})
     return (with_mode(file) if old.suffix == ".py" else with_mode_of_backup(file, old)).spec
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from bloomish.analysis.load_with_coordination import racy_collections
-from bloomish.analysis.plan_gaps import HAS_WARNED
+from bloomish.analysis.plan_gaps import IS_LAUNCHED
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.printer_layout import INSERTED
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -71,7 +71,7 @@ def with_mode(file: ClusterFile, found: bool | None = None) -> ClusterFile:
 async def with_mode_of_node(file: ClusterFile, name: str, data: Path | None) -> ClusterFile:
     """Return a file with the mode in which a node starts."""
     # `run` and `launch` have decided already, and would have stated the coordinated mode.
-    if file.spec.coordinate is not None or HAS_WARNED in os.environ:
+    if file.spec.coordinate is not None or IS_LAUNCHED in os.environ:
         return file
     if (stored := mode_of_stores([data / f"{name}.sqlite"] if data else [])) is not None:
         return with_mode(file, stored)

@@ -192,8 +192,9 @@ class PlanHandshake:
     """Adds the comparison of choices to the handshake of a node.
 
     With `asks`, the node has an empty disk, and has not taken the choices of its peers yet.
-    `offered` is the version to which its log will switch.  With `has_default_mode`, no line says
-    that the node is coordinated, so a peer that runs as written is no step of a planned update.
+    `offered` is the version to which its log will switch.  With `has_default_mode`, the node is
+    coordinated although nobody has asked for that.  It then refuses a peer that runs as written,
+    because no operator is changing the cluster's mode.
     """
 
     def __init__(

@@ -624,7 +624,8 @@ def roles_to_launch(spec: TargetSpec, data: str | Path | None) -> Roles:
     plain = None
     if spec.coordinate is None:
         stored = None
-        with suppress(BloomishError):  # a node says what is wrong; in a reload, it still runs
+        # A store may be damaged, which its node reports.  Or, in a reload, a node still uses it.
+        with suppress(BloomishError):
             stored = mode_of_stores(Path(data).glob("*.sqlite") if data is not None else ())
         if stored is None:
             spec = (plain := load(spec.text)).with_default_mode(spec)

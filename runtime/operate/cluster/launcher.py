@@ -15,7 +15,7 @@ from signal import Signals
 from typing import Protocol
 
 from bloomish import version
-from bloomish.analysis.plan_gaps import HAS_WARNED
+from bloomish.analysis.plan_gaps import IS_LAUNCHED
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import HostPort
 from bloomish.runtime.network.transport import BACKLOG
@@ -220,4 +220,4 @@ def _child_environment() -> dict[str, str]:
     root = str(Path(version.__file__).resolve().parent.parent)
     path = os.environ.get("PYTHONPATH", "")
     path = os.pathsep.join([root, path]) if path else root
-    return os.environ | {"PYTHONPATH": path, HAS_WARNED: "1"}
+    return os.environ | {"PYTHONPATH": path, IS_LAUNCHED: "1"}

@@ -27,9 +27,8 @@ from bloomish.runtime.operate.backup import BackupReplicas, run_in_thread, take_
 from bloomish.runtime.operate.cluster.command_client import as_client
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster_choices import (
+    as_it_runs,
     roles_with_one_log,
-    running_choices,
-    with_running_mode,
 )
 from bloomish.runtime.operate.continuous.backup_folder import (
     COPY,
@@ -78,8 +77,7 @@ async def run_continuous_backup(
     With a `group`, follow only that group of a partitioned service.  Only with `log_only` may the
     cluster have other nodes with durable tables.
     """
-    file = await with_running_mode(ClusterFile.read(cluster_file))
-    kept = await running_choices(file)
+    file, kept = await as_it_runs(ClusterFile.read(cluster_file))
     replicas = BackupReplicas.from_roles(roles_with_one_log(file, kept), group)
     if replicas.left_out and not log_only:
         raise BloomishError(
@@ -305,8 +303,7 @@ class _FollowLoop:
     async def _reload_cluster(self) -> None:
         """Read the cluster file and the program again."""
         try:
-            self._file = await with_running_mode(ClusterFile.read(self._cluster_file))
-            kept = await running_choices(self._file)
+            self._file, kept = await as_it_runs(ClusterFile.read(self._cluster_file))
             declared = await asyncio.to_thread(roles_with_one_log, self._file, kept)
             self._replicas = BackupReplicas.from_roles(declared, self._replicas.only_group)
         except (BloomishError, OSError) as fault:
