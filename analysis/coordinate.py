@@ -8,6 +8,7 @@
     coordinated.open_needs          # the guarantees that the plan does not keep
     coordinated.status              # 0: all is proved, and no need is open
 
+First, the tables become durable: see `channels/lasting_tables.py`.
 `check` flags the rules behind each verdict that has no proof.  For these, a mechanism is inserted:
 a durable channel, a wait for windows or rounds, a seal, a log or atomic commit.  The table in
 `decisions.py` says which.  Channels and queues go the other way: each gets all guarantees,
@@ -34,6 +35,10 @@ from bloomish.analysis.audit.plan_audit import audit
 from bloomish.analysis.check_pipeline import Checkable, as_deployment
 from bloomish.analysis.check_result import Report
 from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
+from bloomish.analysis.coordination.channels.lasting_tables import (
+    about_marks_of_a_start,
+    with_lasting_tables,
+)
 from bloomish.analysis.coordination.channels.subtracting_pass import subtract
 from bloomish.analysis.coordination.decisions import decide, listed_mechanisms
 from bloomish.analysis.coordination.editing.program_editing import (
@@ -54,6 +59,7 @@ from bloomish.analysis.coordination.plan.coordination_plan import (
     LogKind,
     Unproved,
 )
+from bloomish.analysis.coordination.plan.joined_result import renumbered
 from bloomish.analysis.coordination.plan.ledger import IN_MEMORY, ONCE_IN_MEMORY, subjects_with
 from bloomish.analysis.coordination.plan.plan_in_progress import (
     AnalysedDeployment,
@@ -112,7 +118,8 @@ def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Co
 @sharing_analyses()
 def coordinate_as_one(deployed: CompiledCluster, request: PlanRequest) -> Coordinated:
     """Insert coordination into all components of a deployment together."""
-    start = analyse_deployment(deployed)
+    written = analyse_deployment(deployed)
+    start = analyse_deployment(with_lasting_tables(deployed))
     if start.report.status and not solver_version():
         raise BloomishError(
             f"{start.report.name}: coordination cannot be planned without the solver\n"
@@ -122,7 +129,10 @@ def coordinate_as_one(deployed: CompiledCluster, request: PlanRequest) -> Coordi
     if start.inference.system.accepting_lines and _lacks_stored_order(found.plan, request):
         # A store keeps its log, even if the author has since accepted the race that it settles.
         return coordinate_deployment(without_accepting_lines(deployed), request)
-    return found
+    before = written.labelled_report()  # its points have the ids of `check`
+    plan = renumbered(found, before, found.after)
+    asked = (*plan.questions, *about_marks_of_a_start(written.inference.system))
+    return replace(found, plan=replace(plan, questions=asked), before=before)
 
 
 def _plan_with_whole_messages(start: AnalysedDeployment, request: PlanRequest) -> Coordinated:
@@ -221,14 +231,13 @@ def _finish_result(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
         ledger=tuple(dict.fromkeys(best.ledger)),
         questions=tuple(dict.fromkeys(located)),
     )
-    before = start.labelled_report()
     finished = with_inserted_by(start.deployed, deployed)
     split = messages_split_by(best.channel_guarantees, best.insertions)
     torn = frozenset(label for one in split if one.is_kept_whole() for label in one.labels)
     programs = (role.program for role in deployed.deployment.roles)
     whole = best.request.kept.whole & frozenset().union(*map(whole_channels, programs))
     return Coordinated(
-        plan, finished, before, after, steps=steps_of(deployed), torn=torn, whole=whole
+        plan, finished, start.report, after, steps=steps_of(deployed), torn=torn, whole=whole
     )
 
 

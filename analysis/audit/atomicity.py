@@ -170,6 +170,9 @@ def _can_fail(mechanisms: Mechanisms, arrival: Arrival, is_sender: bool = False)
     rules = mechanisms.rules
     if not is_sender and (_may_raise(rules, arrival) or refusals_of(rules, arrival)):
         return True
+    written = (term for write in arrival.writes for value in write.row for term in value.parts())
+    if not is_sender and any(term.name in ("+", "-", "*") for term in written):
+        return True  # it may overflow
     groups = required_effects(mechanisms, arrival)
     own = (group for group in groups if not (is_sender and group[0] in arrival.sends))
     return not all(one_happens(rules, group) for group in own)

@@ -86,24 +86,17 @@ def _only_merges(mechanisms: Mechanisms, row: Message) -> bool:
     ) and all(onward.is_reply or _only_merges(mechanisms, onward) for onward in row.onward)
 
 
-def _writes_nothing(mechanisms: Mechanisms, row: Message) -> bool:
-    return not any(later.arrival.writes for later in row.consequences())
-
-
-def _is_only_shown(mechanisms: Mechanisms, row: Message) -> bool:
-    shown = (show.head for later in row.consequences() for show in later.arrival.shows)
-    is_final = any(mechanisms.rules.declared[output].final for output in shown)
-    return _writes_nothing(mechanisms, row) and not is_final
-
-
-def _stays_in_memory(mechanisms: Mechanisms, row: Message) -> bool:
+def _is_read(mechanisms: Mechanisms, row: Message) -> bool:
     return not any(
-        (collection.kind == "table" and collection.durable)
-        or collection.final
-        or mechanisms.line_about(name, "copies")
-        for name in mechanisms.rules.downstream([row.name])
-        for collection in mechanisms.declarations_of(name)
+        later.arrival.writes or (later.arrival.shows and not _has_returned(later))
+        for later in row.consequences()
     )
+
+
+def _has_returned(row: Message) -> bool:
+    """Return whether a row may be back at its asker, who may also be outside the cluster."""
+    source = row.path[0]
+    return source.arrival.kind == "channel" or any(hop.role == row.role for hop in row.path[:-2])
 
 
 def _is_signed(mechanisms: Mechanisms, row: Message) -> bool:
@@ -197,8 +190,6 @@ RULES: dict[str, Condition] = {
     "confluent": ("all that depends on it must be monotone or eventual", _is_confluent),
 }
 EXCEPTIONS: dict[str, Condition] = {
-    "read": ("its rows must change no table", _writes_nothing),
-    "in memory": ("nothing behind it may be durable, a copy or final", _stays_in_memory),
-    "bounded": ("its rows must only be shown, and not be final", _is_only_shown),
+    "read": ("its rows must change no table, and show only at the asker", _is_read),
     "signed": ("a replica must sign its rows with `here`", _is_signed),
 }

@@ -36,6 +36,22 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
             yield _need_of_entry(topic, subject, span)
         elif topic != "vote":
             yield from _subject_needs(mechanisms, subject, entries, rows, span)
+    yield from _table_needs(mechanisms)
+
+
+def _table_needs(mechanisms: Mechanisms) -> Iterator[Need]:
+    """Yield an open need for each table that a row writes, and that a restart would empty."""
+    rules = mechanisms.rules
+    arrivals = (arrival for arrival in rules.arrivals if arrival.kind != "standing")
+    for name in sorted({table for arrival in arrivals for table in arrival.written}):
+        if rules.kind(name) != "table" or mechanisms.line_about(name, "forgets"):
+            continue
+        users = (*rules.producers[name], *rules.readers[name])
+        if any(rules.roles[role].program.guards for role, _ in users):
+            continue  # a protocol may answer for it
+        if not all(table.durable for table in mechanisms.declarations_of(name)):
+            what = f"{name} must keep its rows through a restart"
+            yield Need("once", what, rules.declared[name].span, PLANNER_FAULT)
 
 
 def _need_of_entry(topic: ledger.Topic, subject: str, span: ir.Span) -> Need:
@@ -78,7 +94,9 @@ def _subject_needs(
     may_lose = is_sent and any(_may_lose(mechanisms, entries, row) for row in rows)
     if may_lose:  # a ground for another order is no ground for a loss
         grounds = [
-            one for one in grounds if one.rule != "any order" and not one.assumes("unordered")
+            one
+            for one in grounds
+            if one.rule != "any order" and not (one.assumes("unordered") or one.assumes("bounded"))
         ]
     if not grounds and (may_lose or ledger.DURABLE in covered or ledger.NO_QUEUE in covered):
         yield _need_of_entry(topic, subject, span)
@@ -119,7 +137,7 @@ def _has_mechanism(
         return mechanisms.has_wait(row.arrival)
     if mechanism == ledger.DEDUPLICATED:
         return not row.cause or mechanisms.is_deduplicated(row)
-    may_be_bounded = any(other.exception == "bounded" for other in entries)
+    may_be_bounded = any(other.assumes("bounded") for other in entries)
     channels = mechanisms.declarations_of(row.name)
     if row.cause and not mechanisms.channel_of(row):  # an outbox or a packer carries the row
         levels = {ledger.FIFO: Delivery.FIFO, ledger.DURABLE: Delivery.ONCE}

@@ -43,7 +43,7 @@ def idle_line_warnings(system: AnalysisGraph, verdicts: Iterable[Verdict]) -> It
     """Yield a warning for each line that accepts nothing."""
     words = {verdict.collection: verdict.word for verdict in verdicts}
     for id, line in system.accepting_lines.items():
-        if (word := words.get(id)) == "accepted":
+        if (word := words.get(id)) == "accepted" or line.span == ir.Span():  # a plan's own line
             continue
         if word is None:
             why = f"rules read {id}, so it has no verdict"

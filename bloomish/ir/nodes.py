@@ -569,7 +569,8 @@ class Intent:
     - "lossy": rows of these channels may be lost, but stay in order.
     - "idempotent": a second copy of a row of these channels changes nothing.
     - "unordered": rows of these channels may take effect in any order.
-    - "forgets": a restart may lose the rows that wait in these tables.
+    - "bounded": a node that is down may miss rows of these channels.
+    - "forgets": a start empties these tables, or a client's outbox for these channels to a log.
     - "unread": no client reads these tables, so windows may keep partial results instead of rows.
     - "finite": the clients end these inputs, so rules may wait for that end.
     - "endless": they never do, so rules take the rows so far.
@@ -578,7 +579,7 @@ class Intent:
 
     kind: OneOf[
         "copies", "varies", "together", "apart", "decides", "optional", "lossy", "unordered",
-        "idempotent", "forgets", "unread", "finite", "endless", "accepted",
+        "idempotent", "bounded", "forgets", "unread", "finite", "endless", "accepted",
     ]  # fmt: skip
     collections: tuple[str, ...]
     span: Span = field(default=Span(), compare=False)

@@ -22,7 +22,7 @@ from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 KINDS = ("fd", "sealed", "injective", "ends", "changes")
 OF_EFFECTS = ("decides", "optional")
 OF_TABLES = ("copies", "varies", *OF_EFFECTS, "forgets", "unread")
-OF_MESSAGES = ("together", "apart", "lossy", "unordered", "idempotent")
+OF_MESSAGES = ("together", "apart", "lossy", "unordered", "idempotent", "bounded")
 OF_INPUTS = ("finite", "endless")
 
 
@@ -138,7 +138,11 @@ def assume(
     - `assume("unordered", put, drop, ...)`: rows of these channels may take effect in any order.
     - `assume("idempotent", retry, ...)`: a second copy of a row changes nothing, so a sender need
       not keep each retry for a node that is down.
-    - `assume("forgets", buffer, ...)`: a restart may lose the rows that wait in these tables.
+    - `assume("bounded", news, ...)`: a node that is down may miss the rows of these channels, if it
+      would only show them.
+    - `assume("forgets", cache, ...)`: these tables are empty after each start.  A coordinated
+      program keeps the rows of all others.  For a channel into a log, the line lets a client's
+      restart lose the rows that the log does not have yet.
     - `assume("unread", clicks, ...)`: no client reads these tables, so windows may keep partial
       results instead of their rows.
     - `assume("finite", line, ...)`: the clients end these inputs, so rules may wait for that end.
@@ -190,8 +194,8 @@ def assume(
             'write "fd" (the key determines the value), "sealed" (complete for each key), '
             '"injective" (one value for each key, and one key for each value) or "ends" (the '
             'client has no more rows of the key); or "changes", "copies", "varies", "together", '
-            '"apart", "decides", "optional", "lossy", "unordered", "idempotent", "forgets", '
-            '"unread", "finite", "endless" or "accepted"',
+            '"apart", "decides", "optional", "lossy", "unordered", "idempotent", "bounded", '
+            '"forgets", "unread", "finite", "endless" or "accepted"',
         )
     if not isinstance(collection, Collection):
         fail(
@@ -253,8 +257,10 @@ def _make_intent(kind: Any, named: list[Any], below: str) -> ir.Intent:
     kinds: tuple[str, ...]
     what, kinds = ("tables", ("table",)) if is_of_tables else ("channels", ("channel", "input"))
     example = f'write `assume("{kind}", {"owners" if is_of_tables else "debit, credit"})`'
-    if kind in ("lossy", "idempotent"):
+    if kind in ("lossy", "idempotent", "bounded"):
         kinds, example = ("channel",), f'write `assume("{kind}", heartbeat)`'
+    elif kind == "forgets":
+        what, kinds = "tables or channels", ("table", "channel")
     elif kind in OF_EFFECTS:
         what, kinds = "tables, outputs or channels", ("table", "output", "channel")
     elif kind in OF_INPUTS:

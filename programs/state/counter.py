@@ -12,7 +12,8 @@ Source: Shapiro et al., "A Comprehensive Study of Convergent and Commutative Rep
 """
 
 from bloomish import (
-    Address, Cluster, Max, Program, _, input, notin, output, scratch, sum_, table, use, variables,
+    Address, Cluster, Max, Program, _, assume, input, notin, output, scratch, sum_, table, use,
+    variables,
 )
 from bloomish.programs.state.shared import Owned
 
@@ -37,6 +38,7 @@ class Counter(Program):
     halves = scratch(counter=str, high=int, low=int)
     done = scratch(request=str)
     asked = table(request=str, counter=str)
+    assume("forgets", asked)
 
     sums(counter, 1, sum_(amount)) <= add(_, counter, amount) & (amount > 0)
     sums(counter, -1, sum_(0 - amount)) <= add(_, counter, amount) & (amount < 0)

@@ -9,8 +9,8 @@ Sources: Johnson, Thomas, "The Maintenance of Duplicate Databases" (RFC 677, 197
 """
 
 from bloomish import (
-    Address, Any, Cluster, Key, Max, Program, SetUnion, _, count, each, field, here, input, now,
-    output, roster, scratch, table, use, variables,
+    Address, Any, Cluster, Key, Max, Program, SetUnion, _, assume, count, each, field, here, input,
+    now, output, roster, scratch, table, use, variables,
 )
 from bloomish.programs.state.forgetting import Shared
 
@@ -36,6 +36,7 @@ class Latest(Program):
     shared.times = scratch(map=Key(str), name=Key(Any), time=Max(float))
     done = scratch(request=str)
     asked = table(request=str, map=str, keys=Any)
+    assume("forgets", asked)
     wanted = scratch(request=str, map=str, key=Any)
 
     shared.times(map, key, now()) <= put(_, map, key, _)

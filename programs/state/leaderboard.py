@@ -7,8 +7,8 @@ only grow.
 """
 
 from bloomish import (
-    Any, Cluster, Max, Program, _, collect, function, input, notin, output, scratch, table, use,
-    variables,
+    Any, Cluster, Max, Program, _, assume, collect, function, input, notin, output, scratch, table,
+    use, variables,
 )
 from bloomish.programs.state.shared import Shared
 
@@ -30,6 +30,7 @@ class Leaderboard(Program):
     best = output(board=str, player=str, score=int)
 
     asked = table(request=str, board=str, most=int)
+    assume("forgets", asked)
     sorted = scratch(request=str, most=int, places=Any)
 
     shared.rows(board, player, score) <= report(_, board, player, score)

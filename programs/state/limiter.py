@@ -34,6 +34,7 @@ class Limiter(Program):
     last = table(key=Key(Any), number=int, end=float)
     assume("copies", permits, last)
     assume("apart", want)                           # each row is one request
+    assume("forgets", want)                         # a crash ends the callers, too
     full = scratch(request=str, seconds=float)
     given = scratch(key=Any, number=int, end=float)
 
@@ -58,6 +59,7 @@ class Limiter(Program):
     # --- forget the permits that no longer count. A key is forgotten with its last permit
 
     sweep = channel(to=Address, time=float)
+    assume("forgets", sweep)                        # the deadline stays due
     deadlines = scratch(deadline=float)
     over = scratch(key=Any, number=int, end=float, deadline=float)
 

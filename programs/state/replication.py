@@ -195,6 +195,7 @@ class replicate:
         self._declare(ir.Collection(f"calls.{name}", "channel", _sent(columns), span=one.span))
         self._state(f"calls.{name}", (NODE, HERE, *args), (body, REPLICAS), one, "<~")
         assume("apart", self._heads[f"calls.{name}"])  # each row is one call
+        assume("forgets", self._heads[f"calls.{name}"])  # a crash ends the callers, too
 
     def _module(self, path: str, module: type[Program]) -> None:
         """Embed a module, which serves one timer or query."""

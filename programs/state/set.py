@@ -10,8 +10,8 @@ for each item and replica, instead of one tag for each addition.
 """
 
 from bloomish import (
-    Address, Any, Cluster, Max, Program, SetUnion, _, field, greatest, input, now, output, roster,
-    scratch, table, use, variables,
+    Address, Any, Cluster, Max, Program, SetUnion, _, assume, field, greatest, input, now, output,
+    roster, scratch, table, use, variables,
 )
 from bloomish.programs.state.forgetting import Shared
 from bloomish.programs.state.shared import Disk
@@ -36,6 +36,7 @@ class Set(Program):
     shared.numbers = scratch(name=str, item=Any, number=Max(int))
     done = scratch(request=str)
     asked = table(request=str, name=str)
+    assume("forgets", asked)
 
     shared.numbers(name, item, round(greatest(now() * 1e6, stamp)) + 1) <= (
         add(_, name, item) & shared.horizon(stamp)

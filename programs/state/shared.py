@@ -54,6 +54,7 @@ class Disk(Doubt):
 
     disk = table(since=float, durable=True)
     doubted_start = table(since=float)
+    assume("forgets", doubted_start)
     me = scratch(owner=Owner)
 
     me((here, since)) <= disk(since) & notin(Doubt.doubted_disk(_))

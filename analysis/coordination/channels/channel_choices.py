@@ -15,13 +15,11 @@ from bloomish.analysis.coordination.channels.repeated_channels import RepeatedCh
 from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.facts.commutation import order_dependencies
 from bloomish.analysis.coordination.facts.effect_properties import (
-    bound_by,
     is_idempotent,
-    is_reply,
+    is_read,
     is_timed,
     merges,
     only_shows,
-    writes_with,
 )
 from bloomish.analysis.coordination.facts.effects import Arrival, Effect
 from bloomish.analysis.coordination.intent.declared_intent import assume_line_text
@@ -32,24 +30,19 @@ from bloomish.analysis.coordination.plan.coordination_plan import Insertion
 from bloomish.analysis.coordination.plan.ledger import Exemption, LedgerEntry
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.seal.mechanism import Seal
-from bloomish.ir.kept_state import serial_queues
 from bloomish.ir.walk import mentions
 
 IN_ORDER = "each row arrives once, in the order of its sender"
 MAY_BE_LOST = "a row may be lost, but none is repeated or overtaken"
 SKIPPED_FIRING = "sent for ever, so a lost row is a skipped firing"
+BOUNDED = "a node that is down misses the rows beyond 4,096 messages"
+UNDECIDED = "a client that restarts loses the rows that are not yet decided"
 PROOFS = {
     "for ever": "sent for ever, and a copy changes nothing",
     "until acknowledged": "repeated until acknowledged, and a copy changes nothing",
 }
 EXCEPTIONS: dict[Exemption, tuple[str, str]] = {
     "read": ("a crash may lose or repeat a read, or its answer", "fifo=True"),
-    "in memory": ("a crash may lose or repeat a row, which changes nothing durable", "fifo=True"),
-    "bounded": ("a node that is down misses the rows beyond 4,096 messages", "fifo=True"),
-    "not decided": (
-        "a client that crashes loses the rows that are not yet decided",
-        "durable=True",
-    ),
     "signed": ("each replica sends its own row, which may be lost, repeated or overtaken", ""),
     "each copy": ("each copy sends the row, so it is shown several times", ""),
     "lattice": ("two rows with one key may merge, although each has an effect", ""),
@@ -163,14 +156,13 @@ class ChannelChoices:
             reason = "each row arrives once, and only adds to a result"
             yield LedgerEntry("channel", id, mechanism, "proved", reason, rule="any order")
             if id not in self._on_disk:
-                yield _exception(id, mechanism, "in memory")
+                yield _exception(id, mechanism, "read")
         elif declared.durable and self._guarantees.stated.is_unordered(
             self._channels_in_one_order_with(id)
         ):
             yield self._unordered([id], id, ledger.DURABLE)
         elif id not in self._on_disk:
-            is_read = self._is_read_or_answer(id)
-            yield _exception(id, ledger.IN_MEMORY, "read" if is_read else "in memory")
+            yield _exception(id, ledger.IN_MEMORY, "read")
             yield from self._for_shown_rows(id, ledger.IN_MEMORY)
         else:
             exceptions = [] if declared.durable else [*self._for_shown_rows(id, ledger.FIFO)]
@@ -232,24 +224,16 @@ class ChannelChoices:
         effects = self._effects
         if not only_shows(effects, channel) or channel in self._kept:
             return
-        sends = effects.producers[channel]
-        if not any(map(self._is_answer, sends)):
-            yield _exception(channel, mechanism, "bounded")
-        causes = (cause for send in sends for cause in effects.causes(send))
+        if channel in self._guarantees.stated.bounded_channels:
+            line = assume_line_text("bounded", [channel])
+            yield LedgerEntry("channel", channel, mechanism, "stated", BOUNDED, line=line)
+        causes = (cause for send in effects.producers[channel] for cause in effects.causes(send))
         for cause in causes:
             has_copies = not self._copies.isdisjoint(cause.written | cause.read)
             is_spread = self._guarantees.message_paths.is_spread(cause.role, cause.id)
             if has_copies and is_spread and cause.role not in self._logs:
                 yield _exception(channel, mechanism, "each copy")
                 return
-
-    def _is_answer(self, send: Effect) -> bool:
-        """Return whether a rule answers a request, at once or when the request has waited."""
-        return is_reply(self._effects, send) or any(
-            write.op == "<-" and bound_by(write.head.id, send.args[0])
-            for cause in self._effects.causes(send)
-            for write in writes_with(cause, send)
-        )
 
     # ------------------------------------------------------------------ in memory, or on the disk
 
@@ -261,16 +245,13 @@ class ChannelChoices:
     @cached_property
     def _lasting(self) -> set[str]:
         """The collections for which a crash is no excuse."""
-        effects = self._effects
         result = self._result.nodes
         return {
             id
             for id, node in self._effects.nodes.items()
             if id in self._kept
             or id in self._carriers
-            or id in self._copies
             or node.collection.final
-            or (node.kind == "channel" and any(map(self._is_command, effects.receivers[id])))
             or (id in result and result[id].collection.durable)
         } | {
             entry
@@ -281,13 +262,14 @@ class ChannelChoices:
 
     @cached_property
     def _on_disk(self) -> set[str]:
-        """The channels whose rows lead to something lasting, or follow from it."""
+        """All channels but those of reads that neither lead to something lasting nor follow it."""
         effects = self._effects
         channels = [id for id in self.repeated.channels if id not in self.repeated.all]
         on_disk = {
             id
             for id in channels
-            if not self._lasting.isdisjoint(effects.system.downstream_collections([id]))
+            if not is_read(effects, id)
+            or self._lasting & effects.system.downstream_collections([id])
         }
 
         def follows(send: Effect) -> bool:
@@ -306,26 +288,6 @@ class ChannelChoices:
             for cause in self._effects.causes(send)
         )
 
-    def _is_command(self, arrival: Arrival) -> bool:
-        """Return whether a queue that the prover has asked for takes a row, which is no read."""
-        effects = self._effects
-        program = self._result.program(arrival.role)
-        is_shown = any(effect.head.kind == "output" for effect in arrival.effects)
-        is_answer = all(map(self._follows_a_message, effects.producers[arrival.id]))
-        return (
-            arrival.id in self._attempt.entries_of(Queue) - self.repeated.all
-            and not serial_queues(program)
-            and ((is_shown and not is_answer) or not self._is_read_or_answer(arrival.id))
-        )
-
-    def _is_read_or_answer(self, channel: str) -> bool:
-        reached = self._effects.reached_by(channel)
-        sends = [*self._effects.producers[channel], *(one for to in reached for one in to.sends)]
-        return not any(to.written for to in reached) and any(map(self._follows_a_message, sends))
-
-    def _follows_a_message(self, send: Effect) -> bool:
-        return any(cause.node.kind == "channel" for cause in self._effects.causes(send))
-
     # ------------------------------------------------------------------ logs, commits and waits
 
     def _carried(self, id: str, carrier: Insertion) -> Iterator[LedgerEntry]:
@@ -340,7 +302,11 @@ class ChannelChoices:
         elif is_log and id in repeated.all:
             yield self._lossy(id, mechanism, "a row may be lost")
         elif isinstance(carrier, Log) and id in carrier.unkept:
-            yield _exception(id, mechanism, "not decided")
+            if id in self._guarantees.stated.forgetful:
+                line = assume_line_text("forgets", [id])
+                yield LedgerEntry("channel", id, mechanism, "stated", UNDECIDED, line=line)
+            else:
+                yield _exception(id, mechanism, "read")
         else:
             yield LedgerEntry("channel", id, mechanism, reason="each row takes effect once")
 

@@ -81,7 +81,7 @@ def with_guarantees(attempt: PlanAttempt) -> PlanAttempt:
             deployed = allow_loss(deployed, channel=row_label(declared), loss="lossy")
         else:
             deployed = guarantee_delivery(deployed, channel=row_label(declared), is_fifo=is_fifo)
-            if any(entry.subject == id and entry.exception == "bounded" for entry in entries):
+            if any(entry.subject == id and entry.assumes("bounded") for entry in entries):
                 deployed = allow_loss(deployed, channel=row_label(declared), loss="bounded")
             sender = system.producers[id][0].role
             new = Delivery(role=sender, entries=(id,), reasons=(NOT_DROPPED,), is_fifo=is_fifo)

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from bloomish.analysis.coordination.channels.channel_choices import ChannelChoices
+from bloomish.analysis.coordination.channels.lasting_tables import about_forgetful_tables
 from bloomish.analysis.coordination.channels.reliable_delivery import with_guarantees
 from bloomish.analysis.coordination.channels.retry_suppression import with_bounded_retries
 from bloomish.analysis.coordination.commit.vote_entries import (
@@ -71,7 +72,7 @@ def _findings(
 ) -> Iterator[questions.Finding]:
     effects = attempt.channel_guarantees.effects
     yield from questions.about_routes(attempt, entries)
-    yield from questions.about_buffers(attempt, entries)
+    yield from about_forgetful_tables(attempt)
     for message in messages_split_by(attempt.channel_guarantees, attempt.insertions):
         yield from message.questions()
     yield from questions.about_key_conflicts(effects)

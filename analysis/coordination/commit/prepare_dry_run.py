@@ -113,7 +113,7 @@ class DryRun:
         )
 
     def may_raise(self) -> bool:
-        """Return whether a rule may fail in this tick, but not only by an overflow or a key."""
+        """Return whether a rule may fail in this tick, but not only by a key."""
         return any(map(self._may_raise, self.rules_to_try))
 
     def _may_raise(self, rule: ir.Rule) -> bool:
@@ -126,7 +126,7 @@ class DryRun:
         ]
         for expression in walk_expressions(rule):
             match expression:
-                case ir.Call():
+                case ir.Call() | ir.Binary("+" | "-" | "*"):
                     return True
                 case ir.Method(name) if name in methods:
                     return True

@@ -5,14 +5,14 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.coordination.commit.mechanism import AtomicCommit
-from bloomish.analysis.coordination.facts.effects import Arrival, Effect
+from bloomish.analysis.coordination.facts.effects import Arrival
 from bloomish.analysis.coordination.intent.votes import effects_of_arrival
 from bloomish.analysis.coordination.order.mechanism import Order
 from bloomish.analysis.coordination.plan import ledger
 from bloomish.analysis.coordination.plan.ledger import LedgerEntry
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.streams.batch_equivalent import holds_results_of_a_wait
-from bloomish.ir.walk import mentions, walk_expressions
+from bloomish.ir.walk import mentions
 
 
 def voters(attempt: PlanAttempt) -> list[Arrival]:
@@ -35,10 +35,6 @@ def vote_entries(attempt: PlanAttempt) -> Iterator[LedgerEntry]:
         entry = LedgerEntry("vote", part.id, ledger.COMMIT, role=part.role)
         if part.id in committed:
             yield replace(entry, reason=_vote_in_words(attempt, part) + _hidden_choices(part))
-        elif any(map(_computes, part.effects)):
-            reason = "a part whose `int` overflows is rejected alone"
-            entry = replace(entry, mechanism="no commit", basis="exception", reason=reason)
-            yield replace(entry, exception="overflow")
         else:
             yield replace(entry, mechanism="no commit", basis="proved", reason="never refused")
 
@@ -73,11 +69,6 @@ def _hidden_choices(part: Arrival) -> str:
         )
     )
     return tables and f". A part commits whatever a function or a `when` computes for {tables}"
-
-
-def _computes(effect: Effect) -> bool:
-    parts = (part for value in (*effect.args, *effect.body) for part in walk_expressions(value))
-    return any(isinstance(part, ir.Binary) and part.op in ("+", "-", "*") for part in parts)
 
 
 def final_output_entries(attempt: PlanAttempt) -> Iterator[LedgerEntry]:

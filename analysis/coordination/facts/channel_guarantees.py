@@ -12,6 +12,7 @@ from typing import Literal as OneOf
 
 from bloomish.analysis.coordination.channels.repeated_channels import RepeatedChannels
 from bloomish.analysis.coordination.editing.program_editing import row_label
+from bloomish.analysis.coordination.facts.effect_properties import is_read
 from bloomish.analysis.coordination.facts.effects import Effects
 from bloomish.analysis.coordination.facts.message_paths.effects_at_node import Visit
 from bloomish.analysis.coordination.facts.message_paths.path_tracing import Logs, MessagePaths
@@ -143,9 +144,8 @@ class ChannelGuarantees:
     def log_entry_guarantee(self, role: str, entry: str, logs: Logs) -> Guarantee | None:
         """Return what the senders of a log's entry must guarantee.
 
-        The log takes each command once.  But a relay must not lose the command in a crash, and an
-        order that a node has made must be kept.  A client's own order is not kept, because that
-        would take a round trip for each of its ticks.
+        The log takes each command once.  But a crash of its sender must lose no command, except
+        a client's read, or one that `forgets`.  And an order that a node has made must be kept.
         """
         if entry in self.repeated.stated:
             return None
@@ -156,7 +156,8 @@ class ChannelGuarantees:
             arrivals and all(arrival.node.kind == "input" for arrival in arrivals)
             for arrivals in causes
         )
-        guarantee: Guarantee | None = None if is_from_clients else "once"
+        is_excused = not kept or entry in self.stated.forgetful or is_read(self.effects, entry)
+        guarantee: Guarantee | None = None if is_from_clients and is_excused else "once"
         for visit in ways.visits_at_role(role, [entry]):
             if visit.is_repeated:
                 continue

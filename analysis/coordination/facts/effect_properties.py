@@ -81,6 +81,23 @@ def is_reply(effects: Effects, send: Effect) -> bool:
     )
 
 
+def is_read(effects: Effects, channel: str) -> bool:
+    """Return whether a request or its answer changes no table, and ends only at the asker."""
+    return all(
+        not arrival.written
+        and (
+            0 < len(arrival.sends) == len(arrival.effects)
+            or all(_returns(effects, send, arrival) for send in effects.producers[arrival.id])
+        )
+        for arrival in effects.reached_by(channel)
+    )
+
+
+def _returns(effects: Effects, send: Effect, to: Arrival) -> bool:
+    is_only_asker = effects.system.sizes[to.role] == 1 and to.role in _origins(effects, send)
+    return is_only_asker or is_reply(effects, send)
+
+
 def _origins(effects: Effects, send: Effect) -> set[str]:
     """Return the other roles whose rows lead to a rule."""
     before = effects.system.upstream_collections(send.events, lambda id: True)

@@ -29,7 +29,8 @@ class DeclaredIntent:
         """Likewise for those that a part need not change."""
         self.lossy_channels = system.lossy_channels
         self.idempotent_channels: set[str] = set()
-        self.forgetful_tables: set[str] = set()
+        self.bounded_channels: set[str] = set()
+        self.forgetful: set[str] = set()
         self._unordered: list[set[str]] = []
         ends: dict[str, str] = {}
         for name, role in system.roles.items():
@@ -52,8 +53,10 @@ class DeclaredIntent:
                         raise _contradiction_error(line, text)
                 elif line.kind == "idempotent":
                     self.idempotent_channels.update(ids)
+                elif line.kind == "bounded":
+                    self.bounded_channels.update(ids)
                 elif line.kind == "forgets":
-                    self.forgetful_tables.update(ids)
+                    self.forgetful.update(ids)
                 elif line.kind == "unordered":
                     self._unordered.append({*ids})
                 elif line.kind in ("finite", "endless"):

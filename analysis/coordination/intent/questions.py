@@ -3,14 +3,8 @@
 from collections.abc import Iterable, Iterator, Sequence
 
 from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role
-from bloomish.analysis.coordination.facts.effect_properties import (
-    bound_by,
-    is_timed,
-    writes_with,
-)
 from bloomish.analysis.coordination.facts.effects import Effect, Effects
 from bloomish.analysis.coordination.facts.message_keys import MessageKeys
-from bloomish.analysis.coordination.facts.repeated_rows import stoppers
 from bloomish.analysis.coordination.intent.declared_intent import assume_line_text
 from bloomish.analysis.coordination.intent.routes import Race, races
 from bloomish.analysis.coordination.order.queue_rules import is_confluent
@@ -65,67 +59,6 @@ def _route_question(race: Race, line: str) -> Question:
     if len(race.channels) > 1:  # the line would weaken each channel, too
         text += ". The line below also frees the order within a channel that lacks `fifo=True`"
     return Question("two routes", text, unit.rule.span, fix, (line,), unit.role)
-
-
-def about_buffers(attempt: PlanAttempt, entries: Sequence[LedgerEntry]) -> Iterator[Finding]:
-    """Ask about tables in memory in which a row waits between two channels that keep it."""
-    guarantees = attempt.channel_guarantees
-    effects = guarantees.effects
-    of_channels = [entry for entry in entries if entry.topic == "channel"]
-    not_repeated = {entry.subject for entry in of_channels if entry.rule != "for ever"}
-    in_memory = ledger.subjects_with(entries, ledger.IN_MEMORY, ledger.ONCE_IN_MEMORY)
-    result = attempt.result.inference.system
-    lasting = {id for id, node in result.nodes.items() if node.collection.final} | {
-        id for id, node in result.nodes.items() if node.persisted and node.collection.durable
-    }
-    for table in sorted(effects.changing - lasting):
-        fills = (write for write in effects.producers[table] if write.op != "<-")
-        sources = {
-            arrival.id
-            for write in fills
-            for arrival in effects.arrivals.values()
-            if write in arrival.effects or write in arrival.followers
-        }
-        kept = sorted(sources & not_repeated - in_memory)
-        sends = (
-            send
-            for send in effects.all
-            if send.is_send
-            and send.head.id in not_repeated - in_memory
-            and _empties(effects, send, table)
-            if send.head.id not in guarantees.repeated.all
-            or lasting & effects.system.downstream_collections([send.head.id])
-        )
-        if not (kept and (send := next(sends, None))):
-            continue
-        name = effects.nodes[table].collection.name
-        line = assume_line_text("forgets", [name])
-        text = f"a restart loses the rows of {kept[0]} that wait in {table} for {send.head.id}"
-        if table in guarantees.stated.forgetful_tables:
-            yield LedgerEntry("table", table, "in memory", "stated", text, line=line)
-        else:
-            fix = f"declare {name} with `durable=True`"
-            node = effects.nodes[table]
-            yield Question("buffer", text, node.collection.span, fix, (line,), node.role)
-
-
-def _empties(effects: Effects, send: Effect, table: str) -> bool:
-    """Return whether a rule sends on the rows of a table, and each only for a while."""
-    sources = (atom.collection for atom in send.atoms if not atom.negated)
-    if not any(
-        table in effects.below(source) and any(bound_by(source, arg) for arg in send.args)
-        for source in sources
-    ):
-        return False
-    stopping = [*stoppers(effects, send)]
-    if not is_timed(effects, send):
-        own = (write for cause in effects.causes(send) for write in writes_with(cause, send))
-        return any(write.op == "<-" and write.head.id == table for write in own)
-    later = effects.system.downstream_collections([send.head.id])
-    return any(
-        write.events == send.events or (write.op != "<+-" and write.events & later)
-        for write in stopping
-    )
 
 
 def about_key_conflicts(effects: Effects) -> Iterator[Question]:

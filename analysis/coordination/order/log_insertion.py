@@ -40,6 +40,7 @@ from bloomish.analysis.coordination.facts.same_tick_joins import (
     joined_event_sources,
 )
 from bloomish.analysis.coordination.facts.shared_analyses import analysis_of
+from bloomish.analysis.coordination.intent.declared_intent import DeclaredIntent
 from bloomish.analysis.coordination.intent.replicated_tables import (
     REPLICAS,
     RoleLayout,
@@ -797,11 +798,16 @@ def _with_snapshotted_tables(
     """Make the tables that depend on the log alone durable, and part of its snapshots."""
     modules = tuple(f"{path}." for path in paths)
     shard_places = key.places if len(paths) > 1 else ()
+    # The replicas of a log must stay equal.  Only behind a queue may a table forget.
+    declared = {collection.name for collection in role_of(deployed, role).program.collections}
+    is_log = f"{paths[0]}.imaged" in declared
+    forgetful = set() if is_log else DeclaredIntent(inference.system).forgetful
     tables = tuple(
         (name, tuple(places[id] for places in shard_places if id in places))
         for name in sorted(log_determined_tables(inference, role))
         if not name.startswith(modules)
         for id in (inference.system.collection_id(role, name),)
+        if id not in forgetful
     )
     return snapshot_tables(deployed, role=role, paths=tuple(paths), tables=tables)
 

@@ -4,7 +4,7 @@ No rule of one component reads a row of another.  So the verdicts on each hold i
 and these need no further proof.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from itertools import count
 
@@ -22,10 +22,7 @@ def joined_result(
     """Return the result for a source whose components have these plans."""
     before = analyse_deployment(source).labelled_report()  # its points have the ids of `check`
     after = _joined_report([part.after for part in parts])
-    plans = [
-        _renumbered(part.plan, _ids_in(before, part.before), _ids_in(after, part.after))
-        for part in parts
-    ]
+    plans = [renumbered(part, before, after) for part in parts]
     plan = CoordinationPlan(
         before.name,
         rule_locations=RuleLocations.of(source.deployment),
@@ -81,29 +78,25 @@ def _each_once[Item](
 
 
 def _ids_in(whole: Report, part: Report) -> dict[str, str]:
-    """Return the id that each point of order of a component has in the report on the whole."""
+    """Return the id that each point of order of one report has in another, if it is there."""
 
     def key(point: Point) -> tuple[str, ...]:
         return point.role, point.rule, point.kind, point.why
 
     ids = {key(point): point.id for point in whole.points}
-    return {point.id: ids.get(key(point), point.id) for point in part.points}
+    return {point.id: ids[key(point)] for point in part.points if key(point) in ids}
 
 
-def _renumbered(
-    plan: CoordinationPlan, before: Mapping[str, str], after: Mapping[str, str]
-) -> CoordinationPlan:
-    """Return a component's plan with the ids of the reports on the whole."""
+def renumbered(result: Coordinated, before: Report, after: Report) -> CoordinationPlan:
+    """Return a plan with the ids that its points have in other reports."""
+    plan = result.plan
+    old, new = _ids_in(before, result.before), _ids_in(after, result.after)
     return replace(
         plan,
         insertions=tuple(
-            replace(one, points=tuple(before.get(id, id) for id in one.points))
+            replace(one, points=tuple(old[id] for id in one.points if id in old))
             for one in plan.insertions
         ),
-        refusals=tuple(
-            replace(one, point=after.get(one.point, one.point)) for one in plan.refusals
-        ),
-        proposals=tuple(
-            replace(one, point=before.get(one.point, one.point)) for one in plan.proposals
-        ),
+        refusals=tuple(replace(one, point=new.get(one.point, one.point)) for one in plan.refusals),
+        proposals=tuple(replace(one, point=old.get(one.point, "")) for one in plan.proposals),
     )

@@ -229,10 +229,10 @@ def test_a_row_is_held_back_only_if_the_ledger_says_so():
 
 
 @pytest.mark.slow
-def test_a_client_keeps_its_commands_in_memory_only_by_an_exception():
-    plan = planned(cluster(programs.REFILL))
+def test_a_client_keeps_its_commands_in_memory_only_by_a_line():
+    plan = planned(cluster(f'{programs.REFILL.rstrip()}\n    assume("forgets", a)\n'))
     silent = tuple(
-        replace(entry, basis="full", exception="") if entry.exception == "not decided" else entry
+        replace(entry, basis="full", line="") if entry.assumes("forgets") else entry
         for entry in plan.ledger
     )
     assert not objections(plan)

@@ -108,22 +108,10 @@ NEAR_MISSES = {
         pair(ANSWERING, f"{ONCE}; done(k, v) <= b(_, k, v)"),
         pair(ANSWERING, f"{ONCE}; seen(k, v) <= b(_, k, v)"),
     ),
-    "a table in memory fills a durable one": (
-        [excepted("in memory")], pair(MEMORY), pair(f"{MEMORY}; seen(k, v) <= cached(k, v)")
-    ),
-    "a table in memory fills a final output": (
-        [excepted("in memory")],
-        pair(f"{MEMORY}; done(k, v) <= cached(k, v)"),
-        pair(f"{MEMORY}; total(k, v) <= cached(k, v)"),
-    ),
-    "a table in memory is a copy": (
-        [excepted("in memory")], pair(MEMORY), pair(f'{MEMORY}; assume("copies", cached)')
-    ),
-    "a bounded row is stored": (
-        [excepted("bounded")], pair("done(k, v) <= a(_, k, v)"), pair(MERGING)
-    ),
-    "a bounded row is final": (
-        [excepted("bounded")], pair("done(k, v) <= a(_, k, v)"), pair("total(k, v) <= a(_, k, v)")
+    "a request is shown where it arrives": (
+        [excepted("read")],
+        pair(ANSWERING, f"{ONCE}; done(k, v) <= b(_, k, v)"),
+        pair(f"{ANSWERING}; done(k, v) <= a(_, k, v)", f"{ONCE}; done(k, v) <= b(_, k, v)"),
     ),
     "the line is of another kind": (
         [LOSSY],
@@ -186,10 +174,18 @@ def test_the_coordinated_program_must_have_the_mechanism(name):
     assert {entry.mechanism for entry in entries if not false_entries(plan, entry)} == true_words
 
 
-def test_a_backlog_is_bounded_by_its_exception():
-    plan = unplanned(pair("done(k, v) <= a(_, k, v)"))
+@pytest.mark.parametrize("line", ['assume("bounded", a)', 'assume("unordered", a)'])
+def test_a_backlog_is_bounded_only_by_its_line(line):
+    plan = unplanned(pair(f"done(k, v) <= a(_, k, v); {line}"))
     plan = with_channel(plan, "Wire.a", **FIFO, loss="bounded")
-    assert not false_entries(plan, replace(excepted("bounded"), mechanism=ledger.FIFO))
+    entry = replace(stated('assume("bounded", Wire.a)'), mechanism=ledger.FIFO)
+    assert bool(false_entries(plan, entry)) == ("bounded" not in line)
+
+
+@pytest.mark.parametrize("line", ["pass", 'assume("forgets", cached)'])
+def test_a_table_stays_in_memory_only_by_its_line(line):
+    needs = [need.what for need in open_needs(unplanned(pair(f"{MEMORY}; {line}")))]
+    assert ("server.cached must keep its rows through a restart" in needs) == (line == "pass")
 
 
 def test_a_subject_without_an_entry_or_a_ground_is_an_open_need():

@@ -440,10 +440,10 @@ def test_a_missing_proof_is_no_refusal_and_the_queue_stays(monkeypatch, written)
     made = coordinate(written(variant("timers/departures")))
     assert made.status == 1 and made.runs
     assert "not proved" in render(made) and "refused" not in render(made)
-    assert [gap.collection for gap in made.not_proved] == ["board.shown"]
+    assert [gap.collection for gap in made.not_proved] == ["board.heard", "board.shown"]
     assert [one.role for one in made.plan.insertions if one.has_queue] == ["station"]
     _, warnings = deployment_and_warnings(made, TargetSpec("departures"))
-    assert any("not proved: board.shown" in warning for warning in warnings)
+    assert any("not proved: board.heard, board.shown" in warning for warning in warnings)
 
 
 JOIN = """

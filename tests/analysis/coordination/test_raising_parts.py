@@ -56,10 +56,19 @@ def test_no_part_takes_effect_if_a_rule_raises(name):
     assert world.rows("store-0", "seen") == world.rows("bank-0", "noted") == [(2, 3)]
 
 
-@pytest.mark.parametrize("value", ["v + 1", "v // 2", "size(when(v > 0, 'a', 'b').upper())"])
-def test_a_reply_that_can_only_overflow_costs_no_commit(value):
+@pytest.mark.parametrize("value", ["v // 2", "size(when(v > 0, 'a', 'b').upper())"])
+def test_a_reply_that_cannot_fail_costs_no_commit(value):
     made = coordinate(shop(REPLY.format(value)))
     assert made.status == 0 and mechanisms(made) == {"delivery"}
+
+
+def test_a_part_that_overflows_aborts_its_transaction():
+    made = coordinate(shop(REPLY.format("v + 1")))
+    assert made.status == 0
+    world = World(simulated(made.deployed))
+    world.insert("client-0", "put", [(1, 2**63 - 1), (2, 3)])
+    world.run(2 * SECOND)
+    assert world.rows("store-0", "seen") == world.rows("bank-0", "noted") == [(2, 3)]
 
 
 @pytest.mark.parametrize("name", ["a reply", "a condition", "a method", "a view of the table"])

@@ -7,10 +7,8 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND, MessageFaul
 from tests.analysis.coordination.case_files import Case
 from tests.analysis.subtraction.test_ledger import (
     ADDING,
-    BUFFER,
     DELETING,
     RELAY,
-    STORE,
     TRANSFER,
     WRITER,
     entries,
@@ -140,20 +138,13 @@ def test_a_sum_over_rows_that_are_sent_together_needs_one_tick(option):
     "server",
     [
         "noted(k, v) <+ a(_, k, v); noted(k, v) <- drop(k, _) & noted(k, v)",
-        "cache = table(k=int, v=int); cache(k, v) <= a(_, k, v)",
+        "cache = table(k=int, v=int); cache(k, v) <= a(_, k, v); assume('forgets', cache)",
     ],
 )
 def test_a_standing_row_that_its_receiver_may_forget_is_not_sent_once_in_silence(server):
     sends = "a(x, k, v) <~ put(k, v) & servers(x); a(x, k, v) <~ seen(k, v) & servers(x)"
     made = cluster(server, f"seen(k, v) <+ put(k, v); {sends}")
     assert [question.kind for question in made.plan.questions] == ["standing rule"]
-
-
-def test_a_buffer_behind_another_table_is_a_question():
-    moving = "inbox = table(k=int, v=int); inbox(k, v) <+ a(_, k, v); inbox(k, v) <- inbox(k, v);"
-    relay = BUFFER.format("").replace("buffer(k, v) <+ a(_,", f"{moving} buffer(k, v) <+ inbox(")
-    made = planned(STORE + WRITER.format("relays(x)", "pass") + relay)
-    assert "buffer" in [question.kind for question in made.plan.questions]
 
 
 def test_a_vote_on_a_computed_value_is_printed():

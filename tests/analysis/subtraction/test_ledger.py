@@ -198,21 +198,6 @@ def test_gossip_is_neither_written_nor_kept_for_a_dead_node(name, monkeypatch):
     assert not any(node.delivery.unacknowledged() for node in world.nodes.values())
 
 
-def test_a_queue_that_no_verdict_asks_for_leaves_tables_in_memory():
-    made = planned(f"""  relay:
-    kept = table(k=int, v=int)
-    kept(k, v) <+ put(k, v)
-    a(x, 0, 1) <~ put(_, _) & servers(x)
-    assume("apart", put, a)
-  server:
-    {ADDING}
-""")
-    assert entries(made, "relay.put", "arrival") == [("queue", "full")]
-    inserts = [(0, "relay-0", "put", (0, 1)), (0, "relay-0", "put", (0, 2))]
-    world = played(made, inserts, [NodeFault("restart", "relay-0", 2 * SECOND, 3 * SECOND)])
-    assert world.rows("server-0", "value") == [(0, 2)] and not world.rows("relay-0", "kept")
-
-
 STORE = "  store:\n    value(k, v) <+- b(_, k, v)\n    value(k, v) <- c(_, k, _) & value(k, v)\n"
 WRITER = "  client:\n    a(x, k, v) <~ put(k, v) & {}\n    {}\n"
 DELETING = "c(x, k, v) <~ drop(k, v) & stores(x)"
@@ -276,11 +261,6 @@ QUESTIONS = {
         POOL + WRITER.format("relays(x)", "pass"),
         "two routes",
         'assume("unordered", b)',
-    ),
-    "a buffer in memory": (
-        STORE + WRITER.format("relays(x)", "pass") + BUFFER.format(""),
-        "buffer",
-        'assume("forgets", buffer)',
     ),
     "a standing amount": (
         TIMED.format(ADDING, EACH_FIRING.replace("beat(_) & ", "")),
@@ -459,5 +439,6 @@ def test_a_log_needs_no_line_for_the_order_of_a_client():
   client:
     a(x, k, v) <~ put(k, v) & servers(x)
 """
-    assert entries(planned(text), "Wire.a") == [("log", "not decided")]
+    assert entries(planned(text), "Wire.a") == [("log", "full")]
+    assert entries(planned(f'{text}    assume("forgets", a)\n'), "Wire.a") == [("log", "stated")]
     assert entries(planned(text.replace("a(", "d(")), "Wire.d") == [("log", "full")]

@@ -508,8 +508,7 @@ def test_a_row_that_its_receiver_forgets_needs_coordination(program: type[Progra
     (point,) = check(program).points
     assert point.kind == "forgotten"
     assert "declare memory with `durable=True`" in [fix.text for fix in point.fixes]
-    (refusal,) = coordinate(program, nodes=3).plan.refusals
-    assert refusal.why == "a table must be durable: see `check`"
+    assert "forgotten" not in {point.kind for point in coordinate(program, nodes=3).after.points}
 
 
 @pytest.mark.slow
@@ -610,7 +609,9 @@ def test_a_durable_channel_settles_it(program: type[Program]) -> None:
 @pytest.mark.parametrize("program", programs(Told))
 def test_coordination_starts_with_a_durable_channel(program: type[Program]) -> None:
     coordinated = coordinate(program, nodes=3)
-    assert [one.mechanism for one in coordinated.plan.insertions] == ["delivery"]
+    mechanisms = [one.mechanism for one in coordinated.plan.insertions]
+    # The plan makes the sender's table durable, so that it goes on repeating the row.
+    assert mechanisms == ([] if program is Told.KeptInMemory else ["delivery"])
     assert coordinated.after.status == 0
 
 

@@ -54,6 +54,8 @@ class AuthorIntent:
             *self._wires_in(programs, "lossy"), *self._wires_in(programs, "idempotent")
         )
         """The channels that may lose a row.  The judge cannot tell a retry from a first attempt."""
+        self.bounded_wires = set[str]().union(*self._wires_in(programs, "bounded"))
+        self.forgetful_wires = set[str]().union(*self._wires_in(programs, "forgets"))
         self.unordered = self._wires_in(programs, "unordered")
         """The wire names of each `unordered` line."""
 

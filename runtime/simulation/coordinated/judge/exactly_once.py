@@ -263,16 +263,11 @@ class LossFinder:
             return due[:1] if source.durable and not traffic.is_lossy else []
         if traffic.timed and traffic.is_standing:
             return due[:1] if source.durable or message in later_rows(traffic.timed, inf) else []
-        intent = self._run.intent
-        has_log = intent.may_have_log(node.role) or node.role in intent.sharded_roles
-        if not source.durable and (has_log or intent.may_vote(node.role)):
-            # A sender's crash may lose a row before a log or a commit has it.
+        if message.wire in self._run.intent.forgetful_wires and not source.durable:
             return [
-                sending
-                for sending in due
-                if not (sending.step.node if sending.step else node).has_restarted(
-                    sending.seen.number
-                )
+                one
+                for one in due
+                if not (one.step.node if one.step else node).has_restarted(one.seen.number)
             ]
         return due
 
@@ -384,7 +379,8 @@ class LossFinder:
             return not has_crashed
         if not _is_shown_once(run, step):
             return self._is_lossless and not self._was_taken(message)
-        if not has_crashed and self._backlogs[node.name] <= BACKLOG:
+        is_beyond = message.wire in run.intent.bounded_wires and self._backlogs[node.name] > BACKLOG
+        if not (has_crashed or is_beyond):
             return True
         trip = run.round_trip(step, message)
         is_write = any(passed.node.rules.durable_tables & passed.changed.keys() for passed in trip)
