@@ -217,7 +217,7 @@ OTHER_READERS = {
     },
     "of a view of the relay": {
         "client": RELAYED["client"],
-        "relay": "assume('together', a, c); "
+        "relay": "assume('apart', a, c); "
         "view(k, v) <= b(_, k, v); a(x, k, v) <~ view(k, v) & servers(x); "
         "c(x, k, v) <~ view(k, v) & cashiers(x)",
         "server": STORED,

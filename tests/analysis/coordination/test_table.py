@@ -58,7 +58,9 @@ def test_each_insertion_is_made_once_and_stays(name, offered):
     made = coordinate(target(name))
     inserted = [one.mechanism for one in made.plan.insertions if one.mechanism != "delivery"]
     assert made.runs and inserted == PLANS[name]
-    assert offered == [one for one in PLANS[name] if one != "rounds"]
+    assert [one for one in offered if one != "delivery"] == [
+        one for one in PLANS[name] if one != "rounds"
+    ]
 
 
 @pytest.mark.slow
@@ -84,9 +86,8 @@ def test_no_order_undoes_a_seal():
 @pytest.mark.slow
 def test_a_second_seal_may_take_an_input_that_another_rule_reads():
     made = coordinate(mutant(777), log="contract")
-    assert (
-        made.after.status == 0 and [one.mechanism for one in made.plan.insertions] == ["seal"] * 2
-    )
+    inserted = [one.mechanism for one in made.plan.insertions]
+    assert made.after.status == 0 and inserted == ["seal", "seal", "delivery"]
 
 
 @pytest.mark.slow

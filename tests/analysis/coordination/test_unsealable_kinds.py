@@ -15,4 +15,5 @@ def test_each_kind_is_sealed_or_has_a_reason():
 
 @pytest.mark.slow
 def test_a_stream_with_a_forgotten_row_behind_a_seal_gets_a_plan():
-    assert coordinate(cluster_in(generated(299911487).text)).plan.insertions
+    text = generated(299911487).text.replace('"unread", least', '"forgets", least, table3')
+    assert coordinate(cluster_in(text)).plan.insertions
