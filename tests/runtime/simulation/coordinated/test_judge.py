@@ -261,13 +261,11 @@ def test_a_verdict_that_lacks_its_per_node_is_found(name, faults, kind, words):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "states"), [("caches", 2), ("copied caches", 1)])
-def test_a_crash_of_their_sender_may_let_tables_in_memory_differ_unless_they_are_copies(
-    name, states
-):
+@pytest.mark.parametrize("name", ["caches", "copied caches"])
+def test_a_crash_of_their_sender_lets_no_tables_differ(name):
     world = played(name, f"{CUT}; restart client-0 2-2.1")
     assert world.violations == []
-    assert len({frozenset(world.rows(f"server-{one}", "seen")) for one in range(3)}) == states
+    assert len({frozenset(world.rows(f"server-{one}", "seen")) for one in range(3)}) == 1
 
 
 # ------------------------------------------------------------------ for users
