@@ -177,8 +177,13 @@ def test_queues_give_way_to_a_commit_as_check_says_and_are_exported(site, monkey
     until(lambda: site.rows("totals", "store-1") == [(0, 103)])
 
 
-@running(TALLY)
-def test_decided_does_not_return_for_a_row_that_a_restart_has_lost(site):
+FORGETFUL = TALLY.replace("class Gate(Wire):", 'class Gate(Wire):\n    assume("forgets", Wire.add)')
+
+
+@pytest.mark.parametrize(
+    ("site", "total"), [(TALLY, 11), (FORGETFUL, 6)], ids=["kept", "forgets"], indirect=["site"]
+)
+def test_decided_does_not_return_for_a_row_that_a_restart_may_have_lost(site, total):
     site.stop(*STORES)
     with connect("gate-0", cluster=site.file, timeout=60) as gate:
         gate.insert("put", [("lost", 5)])
@@ -188,7 +193,7 @@ def test_decided_does_not_return_for_a_row_that_a_restart_has_lost(site):
             gate.decided()
         gate.insert("put", [("again", 5)])
         gate.decided()
-    until(lambda: site.rows("totals", "store-0") == [(0, 6)])
+    until(lambda: site.rows("totals", "store-0") == [(0, total)])
 
 
 ROLES = """
