@@ -51,6 +51,8 @@ def is_only_unproved(insertion: Insertion, before: Report) -> bool:
         for verdict in before.verdicts
         if any(point.rule in insertion.rules for point in verdict.points)
     ]
+    if insertion.mechanism == "delivery" and not affected:
+        return False  # it serves a table that only the plan keeps, so no search has looked at it
     has_race = any(verdict.counterexample for verdict in affected or before.verdicts)
     return insertion.is_for_races and before.searched is not None and not has_race
 

@@ -21,6 +21,7 @@ from bloomish.analysis.coordination.plan.plan_in_progress import (
     LOSSES,
     PlanAttempt,
     analyse_deployment,
+    role_and_rule_of,
 )
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.points_of_order import PointKind
@@ -32,14 +33,21 @@ NOT_DROPPED = "nothing shows that a row may be lost or come twice"
 
 
 def points_needing_delivery(attempt: PlanAttempt) -> list[Point]:
-    return [point for point in attempt.open_points if point.kind in LOSSES]
+    """Return the losses.  If a rule also has a race, that says more than a row it may forget."""
+    racing = {role_and_rule_of(one) for one in attempt.open_points if one.kind not in LOSSES}
+    return [
+        point
+        for point in attempt.open_points
+        if point.kind in LOSSES
+        if point.kind != PointKind.FORGOTTEN.value or role_and_rule_of(point) not in racing
+    ]
 
 
 def with_deliveries(attempt: PlanAttempt) -> PlanAttempt:
-    """Make channels durable.  A table that must be durable is left to the author."""
+    """Make channels durable.  A scratch, or a table that `forgets`, is left to the author."""
     for point in points_needing_delivery(attempt):
         if point.kind == PointKind.FORGOTTEN.value:
-            attempt.refuse_point(point, "a table must be durable: see `check`")
+            attempt.refuse_point(point, f"{point.why}. Keep these rows in a durable table")
     if points := points_needing_delivery(attempt):
         now = attempt.result
         attempt.take(insert_deliveries(now.deployed, now.inference.system, points), points)
