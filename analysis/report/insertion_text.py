@@ -4,6 +4,7 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 
 from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordinate import Coordinated
+from bloomish.analysis.coordination.channels.delivery_mechanism import Delivery
 from bloomish.analysis.coordination.plan.coordination_plan import Detail, Insertion
 from bloomish.analysis.coordination.plan.plan_in_progress import LOSSES
 from bloomish.analysis.report.text_formatting import wrap_after_label
@@ -51,7 +52,7 @@ def is_only_unproved(insertion: Insertion, before: Report) -> bool:
         for verdict in before.verdicts
         if any(point.rule in insertion.rules for point in verdict.points)
     ]
-    if insertion.mechanism == "delivery" and not affected:
+    if isinstance(insertion, Delivery) and not affected:
         return False  # it serves a table that only the plan keeps, so no search has looked at it
     has_race = any(verdict.counterexample for verdict in affected or before.verdicts)
     return insertion.is_for_races and before.searched is not None and not has_race

@@ -90,7 +90,8 @@ def test_what_is_printed_runs(application: Application, tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_modules_are_imported_and_classes_keep_their_names() -> None:
     text = deployment_text(coordinate("bloomish.programs.user_names").deployed.deployment)
-    assert "from bloomish.programs.log.ordering import DetectingOutbox, Replicated\n" in text
+    assert "from bloomish.programs.log.ordering import Replicated\n" in text
+    assert "from bloomish.programs.log.outboxes import DurableDetectingOutbox\n" in text
     assert '    order = use(Replicated, replica="registry")\n' in text
     assert 'class Names(Program):\n    """' in text
     names = re.findall(r"(?m)^class .*", re.sub(r'digest="\w{16}"', "digest", text))

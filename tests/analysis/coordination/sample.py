@@ -71,9 +71,4 @@ def as_copies(target, nodes=1):
 
 def settling(made):
     """Return the insertions that settle rules, without the channels that only lead to them."""
-    flagged = {point.rule for point in made.before.points}
-    return [
-        one
-        for one in made.plan.insertions
-        if one.rules and (one.mechanism != "delivery" or flagged & {*one.rules})
-    ]
+    return [one for one in made.plan.insertions if one.rules]

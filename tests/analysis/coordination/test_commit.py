@@ -319,7 +319,7 @@ def test_a_timer_is_nothing_to_be_voted_on() -> None:
         first(0, max_(key)) <+ (timer(_) & seen(key) & notin(first(0, _)))
 
     made = coordinate(Cluster(counter=Closing * 2, user=User), "2pc")
-    assert not settling(made)
+    assert [one.mechanism for one in settling(made)] == ["delivery"]
     (refusal,) = made.plan.refusals
     assert "timer fires at each node" in refusal.why
 

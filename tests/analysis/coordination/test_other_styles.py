@@ -108,8 +108,8 @@ class Writer(Bus):
 def test_who_subscribes_late_misses_what_came_before() -> None:
     """The broker joins a message with a table, and must not keep it for later subscribers."""
     made = coordinate(Cluster(broker=Broker, reader=Reader, writer=Writer), log="contract")
-    assert mechanisms(made) == [("local order", "broker")]
-    (insertion,) = settling(made)
+    assert mechanisms(made) == [("local order", "broker"), ("delivery", "broker")]
+    insertion, _ = settling(made)
     assert insertion.entries == ("Bus.publish", "Bus.subscribe")
     inserts = [
         Insert(0, "reader-0", "follow", (("news",),)),
@@ -457,7 +457,7 @@ class Driver(Pump):
 @pytest.mark.slow
 def test_what_a_cycle_after_a_log_reads_first_is_not_constant_for_good() -> None:
     made = coordinate(Cluster(tank=Tank * 2, driver=Driver), log="contract")
-    assert mechanisms(made) == [("consensus", "tank")]
+    assert mechanisms(made) == [("consensus", "tank"), ("delivery", "tank")]
     alone = coordinate(Cluster(tank=Tank, driver=Driver), log="contract")
     inserts = [Insert(0, "driver-0", "want", (row,)) for row in ((1, 2), (2, 2))]
     left = [rows(end, "tank") for (end,) in ends(alone, inserts)]

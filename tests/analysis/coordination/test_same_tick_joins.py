@@ -107,8 +107,9 @@ class Bank(Refunds):
 @pytest.mark.slow
 def test_the_log_stands_where_messages_race_and_not_where_the_result_is_kept() -> None:
     made = coordinate(Cluster(shop=RefundingShop, bank=Bank, customer=Customer))
-    (insertion,) = settling(made)
-    assert (insertion.role, insertion.entries) == ("shop", ("Orders.cancel", "Orders.order"))
+    order, delivery = settling(made)
+    assert (order.role, order.entries) == ("shop", ("Orders.cancel", "Orders.order"))
+    assert delivery.entries == ("Refunds.refund",)
     assert made.after.status == 0
 
 
