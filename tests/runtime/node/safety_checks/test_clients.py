@@ -40,6 +40,7 @@ class Front(Wire):
     answer = output(request=str, number=int)
     sit = input(seat=int)
     seats = table(seat=int)
+    assume("forgets", seats)
     beside = output(seat=int)
     Wire.wanted(node, here, request) <~ draw(request) & servers(node)
     answer(request, n) <= Wire.reply(_, request, n)
@@ -121,7 +122,9 @@ def test_lossy_rows_arrive_after_a_restore_of_all_nodes(tmp_path):
 @async_test
 async def test_a_stored_queue_keeps_its_tables_if_a_new_plan_has_a_serial_one(file, caplog):
     earlier = file.with_name("earlier.py")
-    earlier.write_text(TICKETS.replace("& seats(n + 1)", "& notin(seats(n + 1))"))
+    keeping = TICKETS.replace('    assume("forgets", seats)\n', "")
+    file.with_name("tickets.py").write_text(keeping)
+    earlier.write_text(keeping.replace("& seats(n + 1)", "& notin(seats(n + 1))"))
     for seat, program in enumerate([earlier, file.with_name("tickets.py")]):
         file = file_of(file.parent, program, NODES)
         async with join(file, name=FRONT, data=file.parent) as front:

@@ -348,7 +348,10 @@ def careless_sqlite(monkeypatch):
 
 def secrets_in(folder):
     files = (one for one in folder.rglob("*") if one.is_file() and one.suffix != ".py")
-    return {int(n) for one in files for n in re.findall(rb"secret(\d{6})", one.read_bytes())}
+    try:
+        return {int(n) for one in files for n in re.findall(rb"secret(\d{6})", one.read_bytes())}
+    except FileNotFoundError:  # a running node has just removed a file, so list them again
+        return secrets_in(folder)
 
 
 def test_a_deleted_row_leaves_the_folder_of_each_replica(tmp_path, monkeypatch, careless_sqlite):
