@@ -28,6 +28,7 @@ from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.points_of_order import PointKind
 from bloomish.analysis.verdicts.verdict_assignment import VerdictJudge
+from bloomish.analysis.verdicts.verdict_selection import FLAGGED
 from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.notation.cluster import CompiledCluster
@@ -114,6 +115,8 @@ class PlanAttempt:
         verdicts = {verdict.collection: verdict.word for verdict in judged}
         is_explored = request.log != "paxos"
         system = start.inference.system
+        # Such a line takes effect once the plan has made sure that no row is lost.
+        verdicts |= {id: "accepted" for id in system.accepting_lines if verdicts.get(id) == FLAGGED}
         if request.kept.whole:  # if the prover saw that, stated copies would lose their log
             system = AnalysisGraph(with_fifo(start.deployed, request.kept.whole).deployment)
         guarantees = ChannelGuarantees(system, request.kept, is_explored, verdicts)
