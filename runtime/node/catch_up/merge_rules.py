@@ -48,8 +48,15 @@ def sharing_of(
     rosters: Mapping[str, Sequence[str]],
     others: Sequence[ir.Program],
     is_replicated: bool = False,
+    intents: tuple[ir.Intent, ...] = (),
 ) -> Sharing:
-    """Return what a node shares.  `others` are the programs of the other roles."""
+    """Return what a node shares.  `others` are the programs of the other roles.
+
+    `intents` are the `assume` lines of the source, if the program is a version, which has none.
+    """
+    if intents:
+        bare = program
+        program = once_per_key(bare, intents, lambda: replace(bare, intents=intents))
     # The result holds on to the other programs, so their identities stay theirs.
     key = (node, repr([*rosters.items()]), tuple(map(id, others)), is_replicated)
     return once_per_key(

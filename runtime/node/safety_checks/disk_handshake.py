@@ -77,6 +77,8 @@ class SafetyRequirements(NamedTuple):
     """The roster that must not grow, as `stored_rosters.py` keeps it."""
     other_programs: tuple[ir.Program, ...] = ()
     """The programs of the other roles, whose broadcasts may fill this node's tables."""
+    intents: tuple[ir.Intent, ...] = ()
+    """The `assume` lines of the node's source, which say whether a table has copies."""
 
 
 def disk_loss_text(witnesses: Sequence[str], is_guarded: bool) -> str:

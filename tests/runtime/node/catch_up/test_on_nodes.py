@@ -71,6 +71,35 @@ def bytes_sent(site):
     return {name: status_of(site, name)["counters"]["bytes_out"] for name in site.running}
 
 
+TOLD_ONCE = Kind(
+    "told once",
+    f"""{HEAD}
+class Words(Program):
+    peers = roster("keep")
+    add = input(word=str)
+    words = table(word=str, durable=True)
+    tell = channel(to=Address, word=str, durable=True)
+    words <= add
+    tell(node, word) <~ add(word) & peers(node) & (node != here)
+    words(word) <= tell(_, word)
+    assume("copies", words)
+
+cluster = Cluster(keep=Words * 3)
+""",
+    "keep",
+)
+
+
+@pytest.mark.parametrize("settings", ["", "coordinate = true"])
+def test_a_table_that_only_a_line_makes_shared_is_fetched(site_of, settings):  # noqa: F811
+    with site_of(Site, replace(TOLD_ONCE, settings=settings)) as site:
+        site.start(A, B, C)
+        insert(site, B, "add", WORDS[:5])
+        holds(site, "words", WORDS[:5])
+        site.replace_disk(B)
+        holds(site, "words", WORDS[:5], B)
+
+
 @pytest.mark.parametrize("evaluator", ["auto", "reference"])
 def test_a_restart_sends_no_row_and_a_new_replica_gets_each_row_once(site_of, evaluator):  # noqa: F811
     with site_of(Site, GOSSIP) as site:
