@@ -45,6 +45,9 @@ class SharedTable(NamedTuple):
     """The wire name of a channel whose standing rows a merge can replace, or ""."""
     kept: frozenset[str] = frozenset()
     """The wire names of the durable channels whose messages a merge can replace."""
+    has_own_entry: bool = False
+    """Whether it cannot be merged, and a node changes an entry of its own, as in a counter.  With
+    an empty disk, the node may do that before the rules have brought the old value back."""
 
 
 def shared_tables(
@@ -207,7 +210,10 @@ class _Role:
             return SharedTable(table, LOGGED)
         if obstacle := "its nodes are groups" if is_replicated else self.obstacle(table):
             is_lasting = self._declared[table].durable
-            return SharedTable(table, obstacle, is_lasting and not self._is_sent_again(table))
+            is_stranded = is_lasting and not self._is_sent_again(table)
+            updates = (rule for rule in self._writers[table] if table in _read(rule))
+            has_own_entry = is_lasting and any(mentions(rule, ir.Here) for rule in updates)
+            return SharedTable(table, obstacle, is_stranded, has_own_entry=has_own_entry)
         return SharedTable(table, "", False, self._replaceable_mirror(table), self._kept(table))
 
     def obstacle(self, table: str) -> str:

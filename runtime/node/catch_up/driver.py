@@ -115,13 +115,15 @@ class CatchUpDriver:
     def status(self) -> CatchUpStatus | None:
         """Return what `health.py` needs, if the node shares any table."""
         exchange = self._exchange
-        if not (exchange.sharing.tables or exchange.sharing.stranded):
+        sharing = exchange.sharing
+        if not (sharing.tables or sharing.stranded or sharing.own_entries):
             return None
         return {
             "after_loss": self.why_not_ready() if exchange.has_lost_disk() else "",
             "differences": exchange.differences(),
             "rejected": sorted(exchange.rejected),
-            "stranded": [*exchange.sharing.stranded],
+            "stranded": [*sharing.stranded],
+            "own_entries": [*sharing.own_entries],
         }
 
     def stop(self) -> None:

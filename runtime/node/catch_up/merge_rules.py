@@ -40,6 +40,8 @@ class Sharing(NamedTuple):
     kept: frozenset[str] = frozenset()
     """See `SharedTable`."""
     rosters: Mapping[str, Sequence[str]] = {}
+    own_entries: tuple[str, ...] = ()
+    """The tables with `SharedTable.has_own_entry`."""
 
 
 def sharing_of(
@@ -87,7 +89,8 @@ def _sharing(
             mirror = "" if obstacle else shared[table.name].mirror
             tables.append(ComparedTable(table.name, label, len(form), not obstacle, mirror))
     kept = frozenset().union(*(one.kept for one in shared.values()))
-    return Sharing(tuple(peers) if tables else (), tuple(tables), stranded, kept, rosters)
+    own = tuple(name for name, one in shared.items() if one.has_own_entry)
+    return Sharing(tuple(peers) if tables else (), tuple(tables), stranded, kept, rosters, own)
 
 
 def add_merge_rules(program: ir.Program, sharing: Sharing) -> ir.Program:

@@ -28,6 +28,7 @@ from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import (
     GAP_AFTER_FORK,
     BackupStatus,
+    CatchUpStatus,
     CopyStatus,
     GuardsStatus,
     LogStatus,
@@ -209,7 +210,7 @@ def assess_health(statuses: Statuses) -> Health:
     )
     found += _disk_and_roster_findings(
         {name: own for name, status in up.items() if (own := status.get("guards"))},
-        {name: one["stranded"] for name, status in up.items() if (one := status.get("catch_up"))},
+        {name: one for name, status in up.items() if (one := status.get("catch_up"))},
     )
     found += _catch_up_findings(up)
     found += _message_gap_findings(up)
@@ -642,7 +643,7 @@ def _catch_up_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
 
 
 def _disk_and_roster_findings(
-    guards: Mapping[str, GuardsStatus], stranded: Mapping[str, Sequence[str]]
+    guards: Mapping[str, GuardsStatus], sharing: Mapping[str, CatchUpStatus]
 ) -> Iterator[Finding]:
     """Yield the nodes without a log that have lost their disks, and rosters that differ."""
     for name, own in guards.items():
@@ -655,9 +656,9 @@ def _disk_and_roster_findings(
         )
         if witnesses := sorted({*own["witnesses"], *(untold if own["disk"] else ())}):
             text = disk_loss_text(witnesses, own["guarded"])
-            if tables := ", ".join(f"`{table}`" for table in stranded.get(name, ())):
-                text += f". It cannot get the earlier rows of {tables} from its peers"
-            yield Finding(text, disk_loss_fix(name), name, not (own["guarded"] or tables))
+            harms = [*_harms_of_a_lost_disk(sharing[name])] if name in sharing else []
+            is_warning = not (own["guarded"] or harms)
+            yield Finding(". ".join([text, *harms]), disk_loss_fix(name), name, is_warning)
         for report, is_warning in rebuild_reports(own):
             yield Finding(report.what, report.fix, name, is_warning)
     histories = {guards_status.get("history"): name for name, guards_status in guards.items()}
@@ -669,6 +670,13 @@ def _disk_and_roster_findings(
             text = f"{first} runs with {found[0]}, but {second} with {found[1]}"
             yield Finding(f"{text}, so they exchange no rows", SAME_NODES)
             return
+
+
+def _harms_of_a_lost_disk(shared: CatchUpStatus) -> Iterator[str]:
+    if tables := ", ".join(f"`{table}`" for table in shared["stranded"]):
+        yield f"It cannot get the earlier rows of {tables} from its peers"
+    if tables := ", ".join(f"`{table}`" for table in shared["own_entries"]):
+        yield f"It may have changed its own entry of {tables} before it had the earlier value"
 
 
 def _of_lost_calls(up: Mapping[str, Status], former: Collection[str]) -> Iterator[Finding]:

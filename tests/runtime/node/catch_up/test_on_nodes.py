@@ -182,6 +182,19 @@ def test_a_roster_does_not_grow_and_a_lost_disk_fails_if_a_table_cannot_catch_up
         until(lambda: site.is_ready(B))
 
 
+def test_a_lost_disk_fails_if_a_counter_cannot_be_merged(site_of):  # noqa: F811
+    merge = "counts(node, n) <= share(_, node, n)"
+    with site_of(Site, GOSSIP.edited(merge, f"{merge} & peers(node)")) as site:
+        site.start(A, B, C)
+        insert(site, A, "bump", [(2,)])
+        holds(site, "counts", [(A, 2), (B, 0), (C, 0)])
+        site.replace_disk(A)
+        site.status("its own entry of `counts`")
+        site.run("status", 1)
+        site.run(f"members replace {A} --empty")
+        site.wait_for_health()
+
+
 def test_a_replica_that_joins_a_log_fetches_what_bypasses_it_or_is_refused(site_of):  # noqa: F811
     kind = LOG.having(
         "like = input(word=str)\n"
