@@ -69,6 +69,7 @@ def test_a_full_outbox_refuses_the_client_of_the_source_and_survives_a_restore(
     with site_of(tmp_path, str(target), *NAMES) as site:
         is_refused()
         until(lambda: site.rows("got", "sink-0"))
+        until(lambda: not site.nodes["relay-0"].status()["unacknowledged"])
         site.stop("sink-0")
         until(is_refused, pause=0.001)
         stuck.add("sink-0")
