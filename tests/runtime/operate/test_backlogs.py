@@ -54,6 +54,7 @@ def test_a_full_outbox_refuses_the_client_of_the_source_and_survives_a_restore(
         return is_stuck and unpack_message(body)[0] == MessageKind.KEPT
 
     monkeypatch.setattr(Admission, "lacks_memory_for", leaves_with_sender)
+    monkeypatch.setattr(Admission, "checks_each_row", True)  # or the native loop takes the rows
     (target := tmp_path / "chain.py").write_text(CHAIN)
     numbers, taken = count(), []
 
