@@ -92,7 +92,7 @@ def _subject_needs(
         )
     grounds = [entry for entry in entries if entry.basis != "full"]
     may_lose = is_sent and any(_may_lose(mechanisms, entries, row) for row in rows)
-    if may_lose:  # a ground for another order is no ground for a loss
+    if may_lose:  # a ground for another order, or for a bound, is no ground for any other loss
         grounds = [
             one
             for one in grounds

@@ -262,7 +262,7 @@ class ChannelChoices:
 
     @cached_property
     def _on_disk(self) -> set[str]:
-        """All channels but those of reads that neither lead to something lasting nor follow it."""
+        """The channels that outlast a crash.  Only reads that touch nothing lasting do not."""
         effects = self._effects
         channels = [id for id in self.repeated.channels if id not in self.repeated.all]
         on_disk = {

@@ -31,7 +31,8 @@ def with_lasting_tables(deployed: CompiledCluster) -> CompiledCluster:
     for role in system.roles:
         if names := sorted(node.collection.name for node in tables if node.role == role):
             deployed = make_tables_durable(deployed, role=role, tables=tuple(names))
-    # A durable table has a verdict of its own.  Its author has accepted the race where it shows.
+    # A durable table gets a verdict of its own.  If the author has accepted the race of a result,
+    # the tables that feed this result need the same line, or they would be flagged.
     own = {*system.accepting_lines, *system.agreeing_tables}
     for result, line in system.accepting_lines.items():
         before = {*system.upstream_collections([result], lambda id: True)} - own

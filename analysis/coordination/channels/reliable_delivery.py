@@ -33,7 +33,10 @@ NOT_DROPPED = "nothing shows that a row may be lost or come twice"
 
 
 def points_needing_delivery(attempt: PlanAttempt) -> list[Point]:
-    """Return the losses.  If a rule also has a race, that says more than a row it may forget."""
+    """Return the points at which a row may be lost.
+
+    A rule that forgets rows is left out if it also has a race, so that its refusal names the race.
+    """
     racing = {role_and_rule_of(one) for one in attempt.open_points if one.kind not in LOSSES}
     return [
         point

@@ -144,8 +144,9 @@ class ChannelGuarantees:
     def log_entry_guarantee(self, role: str, entry: str, logs: Logs) -> Guarantee | None:
         """Return what the senders of a log's entry must guarantee.
 
-        The log takes each command once.  But a crash of its sender must lose no command, except
-        a client's read, or one that `forgets`.  And an order that a node has made must be kept.
+        The log takes each command once.  But a sender must keep its commands through a crash, and
+        an order that a node has made must be kept.  Only a client may lose a command: if that is a
+        read, or if its channel `forgets`.
         """
         if entry in self.repeated.stated:
             return None

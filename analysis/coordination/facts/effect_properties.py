@@ -83,12 +83,15 @@ def is_reply(effects: Effects, send: Effect) -> bool:
 
 def is_read(effects: Effects, channel: str) -> bool:
     """Return whether a request or its answer changes no table, and ends only at the asker."""
+
+    def only_passes_on(arrival: Arrival) -> bool:
+        return 0 < len(arrival.sends) == len(arrival.effects)
+
+    def is_answer(arrival: Arrival) -> bool:
+        return all(_returns(effects, send, arrival) for send in effects.producers[arrival.id])
+
     return all(
-        not arrival.written
-        and (
-            0 < len(arrival.sends) == len(arrival.effects)
-            or all(_returns(effects, send, arrival) for send in effects.producers[arrival.id])
-        )
+        not arrival.written and (only_passes_on(arrival) or is_answer(arrival))
         for arrival in effects.reached_by(channel)
     )
 

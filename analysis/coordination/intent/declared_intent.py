@@ -31,6 +31,7 @@ class DeclaredIntent:
         self.idempotent_channels: set[str] = set()
         self.bounded_channels: set[str] = set()
         self.forgetful: set[str] = set()
+        """The tables and the channels that a `forgets` line names."""
         self._unordered: list[set[str]] = []
         ends: dict[str, str] = {}
         for name, role in system.roles.items():

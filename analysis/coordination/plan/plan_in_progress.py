@@ -115,7 +115,7 @@ class PlanAttempt:
         verdicts = {verdict.collection: verdict.word for verdict in judged}
         is_explored = request.log != "paxos"
         system = start.inference.system
-        # Such a line takes effect once the plan has made sure that no row is lost.
+        # An accepted result stays flagged while its rows may be lost.  The plan will keep them.
         verdicts |= {id: "accepted" for id in system.accepting_lines if verdicts.get(id) == FLAGGED}
         if request.kept.whole:  # if the prover saw that, stated copies would lose their log
             system = AnalysisGraph(with_fifo(start.deployed, request.kept.whole).deployment)
