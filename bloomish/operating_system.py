@@ -1,4 +1,4 @@
-"""All that differs between Linux and macOS: syncs, a clock, memory limits and options of TCP.
+"""All that differs between Linux and macOS: syncs, a clock, memory, processes and TCP.
 
 Each function asks whether the system has a call, and not which system it is.  So a test can take
 the calls of Linux away.  The engine's native loop needs `epoll`, and is built only on Linux.  Its
@@ -12,9 +12,10 @@ import os
 import socket
 import struct
 import sys
+import threading
 import time
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -109,6 +110,40 @@ def cgroup_limits() -> Iterator[int]:
             for folder, name in product((own, *own.parents), names):
                 with suppress(OSError, ValueError):  # "max" is no limit
                     yield max(int((CGROUPS / controllers / folder / name).read_text()), 1)
+
+
+# ---------------------------------------------------------------------- processes
+
+_SET_CHILD_SUBREAPER, _GET_CHILD_SUBREAPER = 36, 37
+_adopting = threading.Lock()
+
+
+@contextmanager
+def adopting_orphans() -> Iterator[None]:
+    """Become the parent of each descendant whose own parent ends meanwhile, or raise OSError."""
+    try:
+        from ctypes import CDLL, byref, c_int, c_ulong
+
+        control, before = CDLL(None).prctl, c_int()
+    except ImportError, AttributeError:
+        raise OSError("only Linux lets a process adopt others") from None
+    with _adopting:
+        control(_GET_CHILD_SUBREAPER, byref(before))
+        if control(_SET_CHILD_SUBREAPER, c_ulong(1)):
+            raise OSError("this process may not adopt others")
+        try:
+            yield
+        finally:
+            control(_SET_CHILD_SUBREAPER, c_ulong(before.value))
+
+
+def show_command(command: Sequence[str]) -> None:
+    """Write over the command line that `ps` shows for this process.  It cannot get longer."""
+    with suppress(OSError), open("/proc/self/mem", "r+b", buffering=0) as memory:
+        fields = Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()
+        start, end = map(int, fields[45:47])
+        text = b"\0".join(map(os.fsencode, command))[: end - start - 1]
+        os.pwrite(memory.fileno(), text.ljust(end - start, b"\0"), start)
 
 
 # ---------------------------------------------------------------------- TCP

@@ -20,7 +20,8 @@ import socket
 import subprocess
 import sys
 import threading
-from contextlib import contextmanager, suppress
+import time
+from contextlib import contextmanager
 from importlib import import_module
 from inspect import signature
 from pathlib import Path
@@ -39,7 +40,6 @@ LOADED = (
     "bloomish.runtime.node.embedded_node",
     "bloomish.runtime.node.status.http_endpoints",
     "bloomish.runtime.simulation.explore.plan_refutation",
-    "psutil",
     "z3",
 )
 STARTING_NODES = ("run", "demo", "torture")
@@ -87,7 +87,7 @@ class Nursery:
         if (_at_start(given["env"] or os.environ), os.getpid()) != (self._at_start, self._owner):
             return False
         match given["args"]:
-            case [sys.executable, "-P", "-m", "bloomish", *_]:
+            case [sys.executable, "-P", "-m", "bloomish" | "bloomish.cli.fork_server", *_]:
                 return True
             case [sys.executable, "-m", "bloomish" | "bloomish.cli.hot_reload", *_]:
                 return True
@@ -156,8 +156,11 @@ def _serve(connection):
             os._exit(0)
         reading, writing = os.pipe()
         if (between := os.fork()) == 0:
+            between = os.getpid()
             if os.fork():
                 os._exit(0)  # so the fork is an orphan
+            while os.getppid() == between:
+                time.sleep(0.001)
             break
         os.waitpid(between, 0)
         _close(writing, *files)
@@ -243,7 +246,6 @@ def _run(words):
 
 def _plan_protocols():
     """Plan a small service as a node does.  A fork then finds most of its rules planned."""
-    from bloomish.analysis.result_cache import bloomish_source_fingerprint
     from bloomish.analysis.services.compiler.service_compiler import compile_service
     from bloomish.notation.elaborate import compiled
     from bloomish.programs.services.bank import Bank
@@ -253,7 +255,6 @@ def _plan_protocols():
     from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 
     modules(["FreeCalls"])
-    bloomish_source_fingerprint()
     service = compile_service(compiled(Bank), frozenset(), "replica")
     version = program_version(service.program, service.externals)
     rules, _ = add_runtime_rules(version.program)
@@ -262,10 +263,11 @@ def _plan_protocols():
 
 def main():
     gc.disable()
+    from bloomish.cli.fork_server import prepare
+
+    prepare()
     for name in LOADED:
         import_module(name)
-    with suppress(ImportError):
-        import_module("bloomish.runtime.node.step.native_loop")  # needs the engine
     _plan_protocols()
     gc.freeze()
     gc.enable()

@@ -28,6 +28,7 @@ Parts of single commands:
 - `partition_proposal_output.py`: what `check --homes` prints.
 - `run_output.py`, `terminal_dashboard.py`: what `run` prints.
 - `interactive_input.py`, `hot_reload.py`: rows that a user types during `run`, and `run --reload`.
+- `fork_server.py`: the process of which the nodes of `run` and `launch` are forks.
 - `attached_repl.py`: `repl` at a running node or a stopped store.
 
 Shared by several commands:

@@ -19,6 +19,7 @@ from bloomish.analysis.plan_gaps import IS_LAUNCHED
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import HostPort
 from bloomish.runtime.network.transport import BACKLOG
+from bloomish.runtime.operate.cluster.forked_nodes import ForkedProcess, ForkServer, can_fork
 
 OUTPUT_TAIL_BYTES = 4096
 """How many characters of a node's last output explain why it did not start."""
@@ -76,7 +77,7 @@ class LocalProcess:
     appears in the exception as the reason.
     """
 
-    def __init__(self, process: asyncio.subprocess.Process, output: int) -> None:
+    def __init__(self, process: asyncio.subprocess.Process | ForkedProcess, output: int) -> None:
         self._process = process
         self._output = output
         self._ready = False
@@ -130,6 +131,8 @@ class LocalProcesses:
     Each process gets a session of its own. So Ctrl-C in a terminal reaches the supervisor alone,
     which then stops the nodes in order. `output` is the file descriptor that nodes print to:
     standard error by default.
+
+    Nodes that start together share their imports: see `forked_nodes.py`.
     """
 
     command: Sequence[str] = ("-m", "bloomish", "node")
@@ -137,10 +140,45 @@ class LocalProcesses:
     def __init__(self, output: int = 2, host: str = "127.0.0.1") -> None:
         self.output = output
         self.host = host
+        self._starting = 0
+        self._server: ForkServer | None = None
 
     async def place(self, node: str, durable: bool = False) -> LocalNodeSlot:
         """Reserve a port for a node."""
         return LocalNodeSlot(self, node)
+
+    async def start(self, arguments: Sequence[str], listener: int) -> LocalProcess:
+        """Run `bloomish node` with these arguments.  It listens on the file `listener`."""
+        # With `-P`, a file in the current folder cannot replace a module of ours.
+        command = [sys.executable, "-P", *self.command, *arguments]
+        process = await self._fork(command, listener) or await asyncio.create_subprocess_exec(
+            *command,
+            f"--listen=fd:{listener}",
+            pass_fds=(listener,),
+            stdin=asyncio.subprocess.PIPE,
+            # The output of a user's function must not mix with watched rows.
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.STDOUT,
+            start_new_session=True,
+            env=_child_environment(),
+        )
+        return LocalProcess(process, self.output)
+
+    async def _fork(self, command: Sequence[str], listener: int) -> ForkedProcess | None:
+        """Return the process of a node, or None if no fork would save time, or can be made."""
+        if self.command != LocalProcesses.command:
+            return None
+        self._starting += 1
+        try:
+            await asyncio.sleep(0)  # the nodes that start together with this one get here, too
+            if self._server is None and self._starting > 1 and can_fork():
+                self._server = ForkServer(_child_environment())
+            return await self._server.fork(command, listener) if self._server else None
+        finally:
+            self._starting -= 1
+            if self._server and not self._starting:
+                self._server.close()
+                self._server = None
 
 
 class LocalNodeSlot:
@@ -179,24 +217,8 @@ class LocalNodeSlot:
         listener = self._listener or self._listen()
         self._listener = None
         with listener:
-            process = await asyncio.create_subprocess_exec(
-                sys.executable,
-                "-P",  # a file in the current folder must not replace a module of ours
-                *self._launcher.command,
-                self._node,
-                f"--cluster={self._file}",
-                f"--listen=fd:{listener.fileno()}",
-                "--end-with-stdin",
-                *arguments,
-                pass_fds=(listener.fileno(),),
-                stdin=asyncio.subprocess.PIPE,
-                # The output of a user's function must not mix with watched rows.
-                stdout=asyncio.subprocess.PIPE,
-                stderr=asyncio.subprocess.STDOUT,
-                start_new_session=True,
-                env=_child_environment(),
-            )
-        return LocalProcess(process, self._launcher.output)
+            own = [self._node, f"--cluster={self._file}", "--end-with-stdin"]
+            return await self._launcher.start([*own, *arguments], listener.fileno())
 
     def close(self) -> None:
         """Give up the port, and remove the cluster file."""
