@@ -3,6 +3,9 @@
 The replicas and their proxies are those of `convergence.py`.  The bytes are those of all links,
 with handshakes, pings and acknowledgements.  pycrdt's figure is its state vector and the update
 that answers it, once.
+
+The processor time of a restart stands beside that of release 0.11.0, which sends all rows again.
+It is that of all replicas, with the start of the process.  The two clusters take turns.
 """
 
 import asyncio
@@ -10,10 +13,12 @@ from collections.abc import Iterator
 from contextlib import AsyncExitStack
 from importlib.metadata import version
 from pathlib import Path
+from statistics import median
 from tempfile import TemporaryDirectory
 from typing import Any
 
 from benchmarks.convergence import JOINER, NAMES, Replicas
+from benchmarks.earlier_release import environment_of
 from benchmarks.row import Row, at_most, beside
 
 PROGRAM = Path(__file__).parent / "programs" / "settings.py"
@@ -21,6 +26,8 @@ MISSED = 1_000
 BATCH = 10_000
 USUAL = 50_000
 """The limits are those for this many rows.  They grow with a larger table."""
+EARLIER = "0.11.0"
+RESTARTS = 5
 
 
 def _rows(numbers: range) -> list[tuple[str, str]]:
@@ -52,8 +59,9 @@ async def _agree(replicas: Replicas, count: int) -> int:
     return await replicas.settle()
 
 
-async def _filled(stack: AsyncExitStack, size: int) -> Replicas:
+async def _filled(stack: AsyncExitStack, size: int, release: str = "") -> Replicas:
     replicas = Replicas(Path(stack.enter_context(TemporaryDirectory())), stack, PROGRAM)
+    replicas.environment = environment_of(release) if release else None
     await replicas.open_proxies()
     await asyncio.gather(*map(replicas.start, NAMES))
     for start in range(0, size, BATCH):
@@ -62,6 +70,22 @@ async def _filled(stack: AsyncExitStack, size: int) -> Replicas:
         )
     await _agree(replicas, size)
     return replicas
+
+
+async def _restart(replicas: Replicas, size: int) -> tuple[int, float]:
+    """Return the bytes and the processor time of a clean restart."""
+    used = replicas.seconds(NAMES[:2])
+    await replicas.start(NAMES[2])
+    return await _agree(replicas, size), replicas.seconds() - used
+
+
+async def _beside_earlier_release(size: int) -> Row:
+    async with AsyncExitStack() as stack:
+        clusters = [await _filled(stack, size, release) for release in ("", EARLIER)]
+        turns = [[(await _restart(one, size))[1] for one in clusters] for _ in range(RESTARTS)]
+    ours, theirs = map(median, zip(*turns, strict=True))
+    name = f"{size:,} rows: processor time of a restart"
+    return beside(name, "s", ours, f"bloomish {EARLIER}", theirs, at_most=0.8)
 
 
 async def _measure(size: int, idle: float) -> list[Row]:
@@ -75,10 +99,9 @@ async def _measure(size: int, idle: float) -> list[Row]:
 
     async with AsyncExitStack() as stack:
         replicas = await _filled(stack, size)
-        used = replicas.seconds(NAMES[:2])
-        await replicas.start(NAMES[2])
-        rows = [traffic("a clean restart", await _agree(replicas, size), equal, 50_000)]
-        rows.append(Row(f"{size:,} rows: its processor time", "s", replicas.seconds() - used))
+        sent, used = await _restart(replicas, size)
+        rows = [traffic("a clean restart", sent, equal, 50_000)]
+        rows.append(Row(f"{size:,} rows: its processor time", "s", used))
 
         async with AsyncExitStack() as inner:
             small = await _filled(inner, 1)
@@ -111,3 +134,5 @@ def run(quick: bool) -> Iterator[Row]:
     """Yield the traffic and the processor time of replicas that restart, lag or join."""
     for size in (5_000,) if quick else (USUAL, 10 * USUAL):
         yield from asyncio.run(_measure(size, 2 if quick else 60))
+    if not quick:
+        yield asyncio.run(_beside_earlier_release(USUAL))

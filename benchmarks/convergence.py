@@ -44,6 +44,8 @@ class Replicas:
     def __init__(self, folder: Path, stack: AsyncExitStack, program: Path = PROGRAM) -> None:
         self.names: tuple[str, ...] = NAMES
         """The nodes of the cluster file at the next start."""
+        self.environment: dict[str, str] | None = None
+        """That of an earlier release, if the replicas shall run it."""
         self._program = program
         self.bytes = 0
         self.is_cut = False
@@ -96,7 +98,8 @@ class Replicas:
         file = self._folder / f"{name}.toml"
         file.write_text("\n".join([f'program = "{self._program}"', "[nodes]", *lines]))
         words = ["-m", "bloomish", "node", name, f"--cluster={file}", f"--data={file}.data"]
-        process = subprocess.Popen([sys.executable, *words], stderr=subprocess.DEVNULL)
+        command = [sys.executable, *["-P"] * bool(self.environment), *words]
+        process = subprocess.Popen(command, env=self.environment, stderr=subprocess.DEVNULL)
         self._stack.enter_context(process)
         self._stack.callback(process.kill)
         self.processes[name] = psutil.Process(process.pid)
