@@ -89,8 +89,8 @@ def _text_with_spans(part: ir.Rule | ir.Collection) -> str:
 
 @once_per_program
 def serialize_program(program: ir.Program) -> str:
-    """Return a program as a store keeps it."""
-    return to_json(program, spans=False)
+    """Return a program as a store keeps it.  An edit of an `assume` line makes no new version."""
+    return to_json(dataclasses.replace(program, intents=()), spans=False)
 
 
 @lru_cache(4)  # cached: a start asks several times for each version in its store

@@ -556,7 +556,7 @@ class Assume:
 
 @frozen
 class Intent:
-    """What the author means, where the rules do not say it.  Only the analysis reads this.
+    """What the author means, where the rules do not say it.  No store keeps this.
 
     - "copies": the nodes of the role must agree on these tables, as if they were one node.
     - "varies": each node may hold its own rows in these tables.

@@ -8,12 +8,12 @@ import bloomish.analysis.coordinate as planning
 from bloomish.analysis.coordination.plan.plan_application import apply_plan
 from bloomish.analysis.coordination.plan.saved_plan import SavedPlan
 from bloomish.analysis.load_with_coordination import plan_to_save
-from bloomish.ir.json import serialize_program
+from bloomish.ir.json import to_json
 from bloomish.targets.target_spec import TargetSpec
 
 
 def stored(deployed):
-    return [serialize_program(role.program) for role in deployed.deployment.roles]
+    return [to_json(role.program, spans=False) for role in deployed.deployment.roles]
 
 
 def check_steps(source, made):

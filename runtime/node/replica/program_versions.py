@@ -140,8 +140,6 @@ def program_version(program: ir.Program, externals: Externals) -> Version:
     For a replica of a log, the version includes the digests of its functions, and leaves out the
     parts of the program that do not matter to the log.
     """
-    if program.intents:  # they decide only the plan, which the program already has
-        program = once_per_key(program, "without intents", lambda: replace(program, intents=()))
     if not membership_inputs(program, NEW_DISK):
         return Version(program, externals)
     untraced = _untraced_modules(program, externals)
@@ -360,8 +358,10 @@ def saved_version(
 ) -> Version:
     """Return a program of a store with its functions.  Raise BloomishError if one has changed.
 
-    Without `is_exact`, only the traced code of a function counts.
+    Without `is_exact`, only the traced code of a function counts.  A store has no `assume` lines,
+    so those of `newest` hold.
     """
+    program = replace(program, intents=newest.program.intents)
     ours = OUR_FUNCTIONS | json.loads((path and saved_note(path, FUNCTIONS)) or "{}")
     return Version(program, _old_externals(program, newest, ours, is_exact))
 
