@@ -339,6 +339,7 @@ class Report(Displayed):
     Each has a `head`, a `table`, a `span`, a `text`, a `fix`, `is_likely` and its `operations`.
     `services` has the reports on the services, whose operations also have verdicts.
     `source` has the other roles as data, from which a notebook draws the picture.
+    `planned` has them as the default plan runs them, if that matters for the shared tables.
     """
 
     name: str
@@ -360,6 +361,7 @@ class Report(Displayed):
     source: ir.Program | ir.Deployment | None = field(default=None, compare=False)
     convergent_races: tuple[Counterexample, ...] = ()
     costs: tuple[CostNote, ...] = field(default=(), compare=False)
+    planned: ir.Deployment | None = field(default=None, compare=False)
 
     @property
     def needs_coordination(self) -> bool:

@@ -5,7 +5,7 @@ from dataclasses import asdict, replace
 from typing import Any
 
 from bloomish.analysis.check_result import Flag, Point, Report, Verdict
-from bloomish.analysis.report.shared_table_lines import shared_tables_of
+from bloomish.analysis.report.shared_table_lines import sharing_in
 from bloomish.ir.diagnostics import errors_among
 
 VERSION = 1
@@ -40,7 +40,7 @@ def as_data(report: Report) -> dict[str, Any]:
         "costs": [as_json(note) for note in report.costs],
         "shared": [
             {"table": name, "obstacle": table.obstacle, "stranded": table.is_stranded}
-            for name, table in shared_tables_of(report)
+            for name, table in sharing_in(report).shared.items()
         ],
     }
 

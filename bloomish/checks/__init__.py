@@ -52,6 +52,8 @@ Properties that the runtime and the analysis look up:
 - `dynamically_typed_rules.py`: the rules that check a value only when they run.
 - `recoverable_tables.py`: the tables that a replica can get again from the others.
 - `shared_tables.py`: the tables that all nodes of a role hold alike, and which can be merged.
+- `local_queues.py`: a planned program without the queues that change none of this.
+- `own_entries.py`: the tables from which a node counts on, and which no merge brings back.
 - `snapshot_coverage.py`: the collections that another replica's snapshot cannot restore.
 - `watermark_lookup.py`, `change_log_lookup.py`: the watermarks and change logs that a
   program declares.

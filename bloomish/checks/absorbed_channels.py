@@ -12,6 +12,8 @@ from collections.abc import Mapping, Set
 from bloomish import ir
 from bloomish.checks.empty_tick_detection import filled_only_by_arrivals, rules_needing_empty_tick
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral, is_volatile
+from bloomish.checks.local_queues import local_queues, without_local_queues
+from bloomish.ir.inserted_waits import outermost_path
 from bloomish.ir.memoization import once_per_program
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, variables_of, walk_expressions
@@ -25,6 +27,7 @@ def absorbed_channels(program: ir.Program) -> frozenset[str]:
     """Return the wire names of the channels on which a node of this program absorbs repetitions."""
     if program.notation == "dedalus" or program.service is not None:
         return frozenset()
+    program = without_local_queues(program)
     logs = log_prefixes_with_timers(program)
     declared = {collection.name: collection for collection in program.collections}
     shrinking = {rule.head for rule in program.rules if rule.op in ("<-", "<+-")}
@@ -74,7 +77,8 @@ def remaining_names(program: ir.Program, names: frozenset[str], lost: Set[str]) 
     `lost` has the name or the wire name of each row's collection, or "" if that is unknown.
     """
     wires = {collection.wire for collection in program.collections if collection.name in lost}
-    return frozenset() if "" in lost else names - wires - lost
+    is_unknown = "" in lost or not local_queues(program).isdisjoint(map(outermost_path, lost))
+    return frozenset() if is_unknown else names - wires - lost
 
 
 def log_prefixes_with_timers(program: ir.Program) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ A table is *shared* if a channel writes it, and one of these holds:
 - It is durable, does not vary, and only broadcasts to the whole role write it.
 - The program states `converged` or `copies` of it.
 
-`_Role.obstacle` lists what forbids a merge.  What no pattern here matches is an obstacle.  The
+`RoleRules.obstacle` lists what forbids a merge.  What no pattern here matches is an obstacle.  The
 condition is tested, and not proved: see `tests/language/test_shared_tables.py`.
 """
 
@@ -22,6 +22,7 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.checks.absorbed_channels import absorbed_channels, log_prefixes_with_timers
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_volatile
+from bloomish.checks.local_queues import without_local_queues
 from bloomish.checks.monotonicity import MonotonicityChecker, lattice_positions
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import dependency_edges
@@ -45,9 +46,6 @@ class SharedTable(NamedTuple):
     """The wire name of a channel whose standing rows a merge can replace, or ""."""
     kept: frozenset[str] = frozenset()
     """The wire names of the durable channels whose messages a merge can replace."""
-    has_own_entry: bool = False
-    """Whether it cannot be merged, and a node changes an entry of its own, as in a counter.  With
-    an empty disk, the node may do that before the rules have brought the old value back."""
 
 
 def shared_tables(
@@ -61,30 +59,26 @@ def shared_tables(
     `rosters` names the roles whose rosters list exactly its nodes.  `programs` are those of the
     other roles.
     """
-    if program.notation == "dedalus" or program.service is not None:
-        return ()
-    role = _Role(program, rosters, programs)
-    names = (one.name for one in program.collections if one.kind == "table")
-    return tuple(role.judge(name, is_replicated) for name in names if role.is_shared(name))
+    return RoleRules(program, rosters, programs).shared(is_replicated)
 
 
-class _Role:
+class RoleRules:
     """The rules of one role."""
 
     def __init__(
         self, program: ir.Program, rosters: Set[str], programs: Sequence[ir.Program]
     ) -> None:
-        self._program = program
+        self._program = program = without_local_queues(program)
         self._rosters = rosters
         self._others = programs
-        self._declared = {one.name: one for one in program.collections}
-        self._events = ephemeral_collections(program)
+        self.declared = {one.name: one for one in program.collections}
+        self.events = ephemeral_collections(program)
         self._protocols = tuple(f"{one.scope}." if one.scope else "" for one in program.guards)
         self._ghosts = self._stated("ghost")
-        self._rules = [rule for rule in program.rules if rule.head not in self._ghosts]
+        self.rules = [rule for rule in program.rules if rule.head not in self._ghosts]
         self._writers = defaultdict[str, list[ir.Rule]](list)
         self._readers = defaultdict[str, list[ir.Rule]](list)
-        for rule in self._rules:
+        for rule in self.rules:
             if rule.op != "<~":
                 self._writers[rule.head].append(rule)
             for name in _read(rule):
@@ -97,21 +91,21 @@ class _Role:
 
     # -- what leads where
 
-    def _triggers(self, rules: Iterable[ir.Rule]) -> set[str]:
+    def triggers(self, rules: Iterable[ir.Rule]) -> set[str]:
         """Return the events and the collections of protocols that lead straight to some rules."""
 
         def passing(some: Iterable[ir.Rule]) -> list[str]:
             names = (name for rule in some for name in _read(rule))
-            return [one for one in names if one in self._events or one.startswith(self._protocols)]
+            return [one for one in names if one in self.events or one.startswith(self._protocols)]
 
         return {*reachable_from(passing(rules), lambda name: passing(self._writers[name]))}
 
     def _of_kind(self, kind: str, names: Iterable[str]) -> set[str]:
-        return {name for name in names if self._declared[name].kind == kind}
+        return {name for name in names if self.declared[name].kind == kind}
 
     def _messages(self, table: str) -> set[str]:
         """Return the channels whose arrivals write to a table."""
-        return self._of_kind("channel", self._triggers(self._writers[table]))
+        return self._of_kind("channel", self.triggers(self._writers[table]))
 
     def _derived(self, table: str, messages: Set[str] = frozenset()) -> set[str]:
         """Return a table, and all that depends on it, except through some channels."""
@@ -122,11 +116,26 @@ class _Role:
         return {*reachable_from([table], heads)}
 
     @cached_property
-    def _written(self) -> dict[str, set[str]]:
+    def written(self) -> dict[str, set[str]]:
         """For each table: the channels whose arrivals write to it."""
-        return {name: self._messages(name) for name in self._of_kind("table", self._declared)}
+        if self._program.notation == "dedalus" or self._program.service is not None:
+            return {}
+        tables = (one.name for one in self._program.collections if one.kind == "table")
+        return {name: self._messages(name) for name in tables}
+
+    def is_of_protocol(self, name: str) -> bool:
+        """Return whether a collection belongs to an embedded protocol."""
+        return name.startswith(self._protocols)
+
+    def only_grows(self, table: str) -> bool:
+        """Return whether no rule deletes or replaces the rows of a table."""
+        return all(rule.op in ("<=", "<+") for rule in self._writers[table])
 
     # -- which tables are shared
+
+    def shared(self, is_replicated: bool) -> tuple[SharedTable, ...]:
+        """Return what holds for each shared table."""
+        return tuple(self.judge(one, is_replicated) for one in self.written if self.is_shared(one))
 
     def is_shared(self, table: str) -> bool:
         """Return whether all nodes of the role are meant to hold the same rows of a table."""
@@ -137,17 +146,33 @@ class _Role:
         own = [name for name in messages if not name.startswith(self._protocols)]
         adding = [rule for rule in self._writers[table] if rule.op != "<-"]
         return (
-            self._declared[table].durable
+            self.declared[table].durable
             and table not in self._stated("varies")
             and bool(own)
             and all(map(self._is_broadcast, own))
-            and all(self._of_kind("channel", self._triggers([rule])) for rule in adding)
-            and not self._of_kind("input", self._triggers(adding))
+            and all(self._of_kind("channel", self.triggers([rule])) for rule in adding)
+            and not self._of_kind("input", self.triggers(adding))
         )
+
+    def looks_shared(self, table: str) -> bool:
+        """Return whether only a stated line is missing, for nodes to merge a durable table.
+
+        Its messages must go to all other nodes, or pass its rows on.
+        """
+        messages = self.written[table]
+        if self.is_shared(table) or self.is_of_protocol(table) or table in self._stated("varies"):
+            return False
+        sends = [one for name in messages for one in self._sends(name)]
+        spreads = all(
+            self._to_all(rule, program) is not None
+            or (program is self._program and table in _read(rule))
+            for rule, program in sends
+        )
+        return bool(sends) and spreads and self.declared[table].durable and not self.obstacle(table)
 
     def _sends(self, channel: str) -> list[tuple[ir.Rule, ir.Program]]:
         """Return the rules of all roles that send on a channel."""
-        wire = self._declared[channel].wire
+        wire = self.declared[channel].wire
         return [
             (rule, program)
             for program in (self._program, *self._others)
@@ -184,10 +209,10 @@ class _Role:
         """Return a rule that sends a whole table to all peers, and the one that merges it."""
         for merge in self._writers[table]:
             match merge.body:
-                case (ir.Atom(name, args, False),) if self._declared[name].kind == "channel":
+                case (ir.Atom(name, args, False),) if self.declared[name].kind == "channel":
                     if args[1:] != merge.args or not _are_variables(merge.args):
                         continue
-                    for send in (rule for rule in self._rules if rule.head == name):
+                    for send in (rule for rule in self.rules if rule.head == name):
                         rest = self._to_all(send, self._program) or []
                         whole = [ir.Atom(table, send.args[1:])]  # type: ignore[arg-type]
                         untimed = [one for one in rest if not self._is_timer(one)]
@@ -198,7 +223,7 @@ class _Role:
     def _is_timer(self, literal: ir.Literal) -> bool:
         match literal:
             case ir.Atom(name, (ir.Wild(),), False):
-                return self._declared[name].kind == "periodic"
+                return self.declared[name].kind == "periodic"
         return False
 
     # -- which of them can be merged
@@ -206,39 +231,36 @@ class _Role:
     def judge(self, table: str, is_replicated: bool) -> SharedTable:
         """Return what holds for a shared table."""
         logs = log_prefixes_with_timers(self._program)
-        if any(name.startswith(logs) for name in self._triggers(self._writers[table])):
+        if any(name.startswith(logs) for name in self.triggers(self._writers[table])):
             return SharedTable(table, LOGGED)
         if obstacle := "its nodes are groups" if is_replicated else self.obstacle(table):
-            is_lasting = self._declared[table].durable
-            is_stranded = is_lasting and not self._is_sent_again(table)
-            updates = (rule for rule in self._writers[table] if table in _read(rule))
-            has_own_entry = is_lasting and any(mentions(rule, ir.Here) for rule in updates)
-            return SharedTable(table, obstacle, is_stranded, has_own_entry=has_own_entry)
+            is_stranded = self.declared[table].durable and not self._is_sent_again(table)
+            return SharedTable(table, obstacle, is_stranded)
         return SharedTable(table, "", False, self._replaceable_mirror(table), self._kept(table))
 
     def obstacle(self, table: str) -> str:
         """Return why a node must not merge a peer's rows of a shared table, or ""."""
         writers = self._writers[table]
-        columns = self._declared[table].columns
-        if any(rule.op not in ("<=", "<+") for rule in writers):
+        columns = self.declared[table].columns
+        if not self.only_grows(table):
             return "a rule deletes or replaces its rows"
         if len({one.key or isinstance(one.type, ir.Lattice) for one in columns}) > 1:
             return "two rows with the same key may conflict"
-        if any(name.startswith(self._protocols) for name in self._triggers(writers)):
+        if any(name.startswith(self._protocols) for name in self.triggers(writers)):
             return "a protocol writes it"
         messages = self._messages(table)
-        path = {table, *self._triggers(writers)}
+        path = {table, *self.triggers(writers)}
         copies = [
             rule
             for name in sorted(path)
             for rule in self._writers[name]
-            if messages & self._triggers([rule])
+            if messages & self.triggers([rule])
         ]
         if not all(map(self._only_copies, copies)):
             return "a rule does more than copy a message into it"
         derived = self._derived(table, messages)
-        readers = [rule for rule in self._rules if derived & _read(rule)]
-        if any(messages & self._triggers([rule]) for rule in readers):
+        readers = [rule for rule in self.rules if derived & _read(rule)]
+        if any(messages & self.triggers([rule]) for rule in readers):
             return "a rule reads it together with its messages"
         if self._shows_half(table, copies, readers, derived):
             return "a rule could see half of a message"
@@ -250,13 +272,13 @@ class _Role:
 
     def _only_copies(self, rule: ir.Rule) -> bool:
         """Return whether a rule derives the same rows from one row, at any node and at any time."""
-        atoms = [one for one in atoms_of(rule) if self._declared[one.collection].kind != "const"]
+        atoms = [one for one in atoms_of(rule) if self.declared[one.collection].kind != "const"]
         if len(atoms) != 1 or atoms[0].negated or is_volatile(rule):
             return False
         if mentions(rule, ir.Here, ir.Aggregate) or _reads_roster_size(rule):
             return False
         to, *rest = atoms[0].args
-        if self._declared[atoms[0].collection].kind != "channel" or isinstance(to, ir.Wild):
+        if self.declared[atoms[0].collection].kind != "channel" or isinstance(to, ir.Wild):
             return True
         others = (*rest, *rule.args, *(one for one in rule.body if one is not atoms[0]))
         return isinstance(to, ir.Var) and not any(to.name in variables_of(one) for one in others)
@@ -265,8 +287,8 @@ class _Role:
         self, table: str, copies: Sequence[ir.Rule], readers: Sequence[ir.Rule], derived: Set[str]
     ) -> bool:
         """Return whether a rule could tell that only a part of a message's effect is there."""
-        messages = self._written[table]
-        if self._meets([name for name, by in self._written.items() if by & messages], table):
+        messages = self.written[table]
+        if self._meets([name for name, by in self.written.items() if by & messages], table):
             return True
         sources = [name for rule in copies for name in _read(rule)]
         has_several_rows = len(sources) > len({*sources}) or any(
@@ -275,7 +297,7 @@ class _Role:
         )
         if has_several_rows:
             return any(self._sees_gaps(rule, derived, "input") for rule in readers)
-        columns = self._declared[table].columns
+        columns = self.declared[table].columns
         if not any(has_parts(one.type) for one in columns) or all(
             _writes_one_part(rule, columns) for rule in copies if rule.head == table
         ):
@@ -286,40 +308,40 @@ class _Role:
             (rule.head for rule in unasked if self._sees_gaps(rule, derived)),
             lambda name: [rule.head for rule in unasked if name in _read(rule)],
         )
-        return any(self._declared[name].kind in ("table", "channel", "invariant") for name in seen)
+        return any(self.declared[name].kind in ("table", "channel", "invariant") for name in seen)
 
     def _may_end_sends(self, table: str, copies: Sequence[ir.Rule], derived: Set[str]) -> bool:
         """Return whether a row may tell a sender that a message is needless, although it is not."""
-        messages = self._written[table]
+        messages = self.written[table]
         passed = messages | {rule.head for rule in copies} - {table}
         if all(rule in copies for name in passed for rule in self._readers[name]):
             return False
         return bool(self._of_kind("channel", derived)) or any(
             self._sees_gaps(rule, derived)
-            for rule in self._rules
+            for rule in self.rules
             if derived & _read(rule) and messages & self._derived(rule.head)
         )
 
     def _shows_order(self, table: str, readers: Sequence[ir.Rule], derived: Set[str]) -> bool:
         """Return whether a rule could tell that a row has overtaken an earlier FIFO message."""
         ordered = {one.name for one in self._program.collections if one.fifo}
-        if not ordered & self._written[table]:
+        if not ordered & self.written[table]:
             return False
-        return self._meets([name for name, by in self._written.items() if by & ordered], table) or (
+        return self._meets([name for name, by in self.written.items() if by & ordered], table) or (
             any(self._sees_gaps(rule, derived) for rule in readers if not self._is_asked(rule))
         )
 
     def _meets(self, tables: Iterable[str], table: str) -> bool:
         """Return whether some rule depends on a table, and also on another one of these tables."""
-        messages = self._written[table]
+        messages = self.written[table]
         own = self._derived(table, messages)
         others = {one for name in {*tables} - {table} for one in self._derived(name, messages)}
-        return any(own & _read(rule) and others & _read(rule) for rule in self._rules)
+        return any(own & _read(rule) and others & _read(rule) for rule in self.rules)
 
     def _is_asked(self, rule: ir.Rule) -> bool:
         """Return whether nothing but the rows of clients makes a rule fire."""
-        triggers = self._triggers([rule])
-        sources = {self._declared[name].kind for name in triggers if not self._writers[name]}
+        triggers = self.triggers([rule])
+        sources = {self.declared[name].kind for name in triggers if not self._writers[name]}
         return sources == {"input"} and any(
             atom.collection in triggers and not atom.negated for atom in atoms_of(rule)
         )
@@ -329,14 +351,14 @@ class _Role:
 
         That also holds if it reads them at the moment of a message, or of other kinds of `events`.
         """
-        kinds = {self._declared[name].kind for name in self._triggers([rule])}
+        kinds = {self.declared[name].kind for name in self.triggers([rule])}
         if kinds & {"channel", *events} or rule.op in ("<-", "<+-") or is_volatile(rule):
             return True
         schema = schema_of(self._program)
         if any(one.negative and one.source in derived for one in dependency_edges(schema, rule)):
             return True
         growing = lattice_positions(schema, rule, derived)
-        head = self._declared[rule.head].columns
+        head = self.declared[rule.head].columns
         return bool(growing and MonotonicityChecker(self._types, rule, growing, head).objections)
 
     @cached_property
@@ -349,8 +371,8 @@ class _Role:
         They may if a sender of its messages reads a table that these messages write, or sends from
         its tables without an event.
         """
-        messages = self._written[table]
-        kept = [name for name, by in self._written.items() if by & messages]
+        messages = self.written[table]
+        kept = [name for name, by in self.written.items() if by & messages]
         derived = {one for name in kept for one in self._derived(name, messages)}
         return any(
             (program is self._program and derived & _read(rule))
@@ -363,9 +385,9 @@ class _Role:
     def _kept(self, table: str) -> frozenset[str]:
         """Return the durable broadcasts that leave nothing but rows of a durable table."""
         return frozenset(
-            self._declared[name].wire
-            for name in self._written[table]
-            if self._declared[name].durable and self._declared[table].durable
+            self.declared[name].wire
+            for name in self.written[table]
+            if self.declared[name].durable and self.declared[table].durable
             if self._is_broadcast(name) and all(one.head == table for one in self._readers[name])
         )
 
@@ -377,13 +399,13 @@ class _Role:
         if (mirror := self._mirror(table)) is None:
             return ""
         send, merge = mirror
-        channel = self._declared[send.head]
+        channel = self.declared[send.head]
         derived = self._derived(table, {channel.name})
         is_plain = (
             channel.wire in absorbed_channels(self._program)
             and [rule for rule, _ in self._sends(channel.name)] == [send]
             and self._readers[channel.name] == [merge]
-            and not self._triggers([send])
+            and not self.triggers([send])
             and all(self._is_asked(rule) for rule in self._writers[table] if derived & _read(rule))
         )
         return channel.wire if is_plain else ""

@@ -238,6 +238,8 @@ def check(
     if is_coordinated:
         checked = _coordinate_and_report(program, target, replicas)
         asked = asked._replace(replicas=1, coordination=tuple(target.options))
+    elif replicas == 1 and program.with_default_mode(target).coordinate:
+        asked = asked._replace(runs_planned=not _has_a_service(program))
     with showing_progress():
         printed, status = report_and_status(checked, asked)
     click.echo(printed, nl=False)

@@ -16,6 +16,8 @@ class CheckOptions(NamedTuple):
     coordination: tuple[str, ...] = ()
     """The options with which the target was coordinated."""
     strict: bool = False
+    runs_planned: bool = False
+    """Whether a new cluster would run the target with a plan, which it does not have yet."""
 
     @property
     def wants_full_report(self) -> bool:

@@ -2,15 +2,18 @@
 
 from dataclasses import replace
 
+from bloomish import ir
 from bloomish.analysis.check_result import Report
 from bloomish.analysis.report import full_report, json_report, sarif, service_report, text_report
 from bloomish.analysis.report.next_step_hints import CommandHints
+from bloomish.analysis.report.shared_table_lines import is_worth_planning
 from bloomish.analysis.services.report_data import Explained
 from bloomish.analysis.target_loading import Checkable, load_for_analysis
 from bloomish.cli.check_options import CheckOptions
 from bloomish.cli.printing import json_text
 from bloomish.ir.diagnostics import errors_among
 from bloomish.runtime.simulation.explain.service_role_split import TargetParts, split_target
+from bloomish.targets.program_loading import Target
 
 
 def render_check_report(program: Checkable, asked: CheckOptions) -> tuple[str, int]:
@@ -22,6 +25,8 @@ def render_check_report(program: Checkable, asked: CheckOptions) -> tuple[str, i
         return drawing, exit_status(report, asked.strict)
     if (parts := split_target(program)) is None:
         report = _check_programs(program, asked)
+        if asked.runs_planned and isinstance(program, Target):
+            report = replace(report, planned=_planned_sharing(program, report))
         services = []
     else:
         services = _explain_services(parts, asked)
@@ -53,6 +58,20 @@ def _check_programs(program: Checkable, asked: CheckOptions) -> Report:
         }
         return with_tried_fixes(report, load_for_analysis(program).data, ids, remembers=True)
     return report
+
+
+def _planned_sharing(target: Target, report: Report) -> ir.Deployment | None:
+    """Return a cluster with its plan, if it may share tables.  A plan takes as long as a check."""
+    from bloomish.analysis.coordination.channels.lasting_tables import with_lasting_tables
+    from bloomish.analysis.load_with_coordination import coordinate_and_share
+
+    if target.cluster is None:
+        return None
+    lasting = with_lasting_tables(target.cluster).deployment
+    if not is_worth_planning(lasting, report.needs_coordination):
+        return None
+    found = coordinate_and_share(target, replace(target.spec, coordinate=True))
+    return found.deployed.deployment if found.runs else None
 
 
 def _explain_services(parts: TargetParts, asked: CheckOptions) -> list[Explained]:

@@ -230,8 +230,8 @@ def make_node(
         context.primary = Primary(disk.term, process)
 
     def sharing_in(rules_version: Version) -> Sharing:
-        others, lines = (needs.other_programs, needs.intents) if needs else ((), ())
-        return sharing_of(rules_version.program, name, declared, others, disk is not None, lines)
+        others = needs.other_programs if needs else ()
+        return sharing_of(rules_version.program, name, declared, others, disk is not None)
 
     def evaluator_of(rules_version: Version) -> tuple[Evaluator, RecoveryRules]:
         with_rules = partial(add_runtime_rules, folds=False) if options.trace else _shared_rules
@@ -600,8 +600,7 @@ async def run_until_stopped(
         options = replace(options, waits_for_founding=waits_by_default)
     running = newest.hosted or newest  # a store may keep more coordination than `role` has
     others = tuple(other.program for other in declared.roles if other is not role)
-    lines = role.program.intents
-    sharing = sharing_of(running.program, group, declared.rosters, others, bool(role.groups), lines)
+    sharing = sharing_of(running.program, group, declared.rosters, others, bool(role.groups))
     # A log grows without a restart, so `members add` refuses a new replica instead.
     is_closed = sharing.stranded and not log_prefixes(running.program)
     needs = SafetyRequirements(
@@ -612,7 +611,7 @@ async def run_until_stopped(
         frozenset() if running.kept.commands else dispensable_receivers(declared, role),
         {NO_GROWTH + role.name: sorted(role.nodes)} if is_closed else {},
         others,
-        lines,
+        bool(sharing.own_entries),
     )
     if role.groups:
         loaded = ({ROLE: role.groups[group]}, newest)

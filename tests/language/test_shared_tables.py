@@ -8,7 +8,9 @@ from pathlib import Path
 import pytest
 
 import bloomish
-from bloomish.checks.shared_tables import LOGGED, shared_tables
+from bloomish.checks.local_queues import local_queues
+from bloomish.checks.own_entries import own_entries
+from bloomish.checks.shared_tables import LOGGED, RoleRules, shared_tables
 from bloomish.cli.main import run
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
@@ -134,7 +136,106 @@ def test_the_likes_of_the_readme_can_be_merged_under_the_plan_and_check_says_so(
     run(["check", str(file)])
     assert "\na new or empty node fetches likes\n" in capsys.readouterr().out
     run(["check", str(file), "--why", "owners"])
+    assert f"owners is not merged: {LOGGED}" in capsys.readouterr().out
+    run(["check", str(file), "--why", "owners", "--no-coordinate"])
     assert "owners cannot be merged: two rows with the same key" in capsys.readouterr().out
+
+
+# -- own entries
+
+RAISE = "sets(0, {m}) <+ go(_) & sets(0, ns) & (m == ns.size())"
+FILTERED = [MIRROR[0], f"{MIRROR[1]} & noted(n)", "converged(sets)"]
+SUMMED = "told(node, n + m) <~ go(n) & b(m, _) & peers(node)"
+NUMBERED = "told(node, n) <~ go(_) & keyed(0, n) & peers(node)"
+
+
+@pytest.mark.parametrize(
+    ("rules", "expected"),
+    [
+        ([*MIRROR, RAISE], {}),
+        ([*FILTERED, "sets(0, {n}) <+ go(n)"], {}),
+        ([*FILTERED, RAISE], {"sets": True}),
+        ([*FILTERED[:2], RAISE], {"sets": False}),
+        ([*FILTERED, RAISE, "sets(n, ns) <- go(n) & sets(n, ns)"], {"sets": False}),
+        ([COPY, NUMBERED, "keyed(0, n) <+- go(n)"], {}),
+        ([COPY, NUMBERED, "keyed(0, n + 1) <+- go(_) & keyed(0, n)"], {"keyed": False}),
+        ([COPY, "b(n, 0) <= go(n)", SUMMED], {"b": False}),
+        ([COPY, "b(n, 0) <= a(n, _)", SUMMED], {}),
+        ([COPY, "keyed(0, n + 1) <+- go(_) & keyed(0, n)"], {}),
+    ],
+)  # fmt: skip
+def test_a_node_has_own_entries_where_it_counts_on_from_what_no_merge_restores(rules, expected):
+    role = RoleRules(program_of(rules), {"node"}, ())
+    found = own_entries(role, role.shared(is_replicated=False))
+    assert {entry.table: entry.may_return for entry in found} == expected
+
+
+# -- the program as it runs
+
+CLUSTER = """
+from bloomish import *
+from bloomish import _
+
+n, node, value = variables("n node value")
+
+class Node(Program):
+    peers = roster("node")
+    go = input(n=int)
+    {}
+
+cluster = Cluster(node=Node * 3)
+"""
+WORDS = ["tell = channel(to=Address, n=int)", "kept = table(n=int)", "kept(n) <= tell(_, n)"]
+TO_ALL = "tell(node, n) <~ go(n) & peers(node)"
+COUNTER = [
+    "tell = channel(to=Address, value=GCounter)",
+    "kept = table(value=GCounter)",
+    "kept <= [((),)]",
+    "kept(value.increment(here, n)) <+ go(n) & kept(value)",
+    "tell(node, value) <~ kept(value) & peers(node) & (node != here)",
+    "converged(kept)",
+    "kept(value) <= tell(_, value)",
+]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("lines", "options", "expected"),
+    [
+        ([*WORDS, TO_ALL], [], ["a new or empty node fetches kept"]),
+        ([*WORDS, TO_ALL], ["--no-coordinate"], []),
+        ([*WORDS, TO_ALL, 'assume("forgets", kept)'], [], []),
+        ([*WORDS, "kept <= go", f"{TO_ALL} & (node != here)"], [], ["no node fetches kept"]),
+        ([*WORDS, "kept <= go", TO_ALL, 'assume("varies", kept)'], [], []),
+        (COUNTER, [], ["a new or empty node fetches kept"]),
+        (
+            [*COUNTER[:-1], f"{COUNTER[-1]} & peers(here)"],
+            [],
+            ["a node that loses its disk holds its inputs"],
+        ),
+    ],
+)
+def test_check_speaks_of_the_program_as_it_runs(tmp_path, capsys, lines, options, expected):
+    file = tmp_path / f"{tmp_path.name}.py"
+    file.write_text(CLUSTER.format("\n    ".join(lines)))
+    run(["check", str(file), *options])
+    said = re.findall(r"^(?:a new|no node|a node) [^:\n]*", capsys.readouterr().out, re.MULTILINE)
+    assert said == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("more", "is_merged"),
+    [([], True), (["late = table(n=int)", "late(value.value()) <+ kept(value)"], False)],
+)
+def test_a_queue_is_no_obstacle_if_each_message_takes_one_tick(tmp_path, more, is_merged):
+    file = tmp_path / f"{tmp_path.name}.py"
+    file.write_text(CLUSTER.format("\n    ".join([*COUNTER, *more])))
+    program = load_cluster(TargetSpec(str(file), coordinate=True)).members[0].program
+    assert local_queues(program)
+    (kept,) = shared_tables(program, {"node"}, ())
+    assert kept.obstacle == ("" if is_merged else "a protocol writes it")
+    assert bool(kept.mirror) == is_merged
 
 
 # -- the generator

@@ -48,6 +48,11 @@ class CatchUpDriver:
         self._timer: asyncio.TimerHandle | None = None
         self._has_started = False
         self._is_holding = False
+        self._is_cut_off = False
+        """Whether the node exchanges no rows, until an operator accepts the loss of its disk."""
+        self._reconnects_until = 0.0
+        self._gone = [entry.table for entry in self.sharing.own_entries if not entry.may_return]
+        """The tables after whose loss only an operator can let the node go on."""
         exchange.is_reachable = self._is_reachable
         if greetings is not None:
             exchange.has_lost_disk = lambda: greetings.lacks_own_rows
@@ -55,17 +60,21 @@ class CatchUpDriver:
     def _is_reachable(self, peer: str) -> bool:
         outbound = self._transport.outbound.get(peer)
         knows = self._transport.context.directory.knows(peer)
-        return knows and not (outbound and outbound.unreachable)
+        is_down = outbound and outbound.unreachable and time.monotonic() >= self._reconnects_until
+        return knows and not is_down
 
     def take_first_tick(self) -> None:
         """Take the node's first tick, whose standing rows the peers fetch, and begin the rounds."""
         self._exchange.unechoed = frozenset(self._transport.context.fetched)
         self._loop.tick_now()
-        if self.sharing.tables:
-            limits = self._transport.context.limits
-            self._exchange.start(time.monotonic(), Timing(limits.compare, limits.handshake), HOLD)
+        if self.sharing.tables or self._gone:
+            self._begin_rounds()
             self._has_started = True
             self._step()
+
+    def _begin_rounds(self) -> None:
+        limits = self._transport.context.limits
+        self._exchange.start(time.monotonic(), Timing(limits.compare, limits.handshake), HOLD)
 
     def on_frame(self, peer: str, body: bytes) -> None:
         """Take a message of the exchange.  Raise MalformedMessage."""
@@ -106,8 +115,15 @@ class CatchUpDriver:
         what = f"this node holds its inputs until it has caught up with {peers}"
         if not self._exchange.has_lost_disk():
             return what
+        way_out = f"start {peers}"
+        if self._gone:
+            tables = ", ".join(f"`{table}`" for table in self._gone)
+            what = f"this node holds its inputs: it counts on from {tables}, which its disk had"
+            way_out = "start it with its own data folder"
+        elif tables := ", ".join(f"`{entry.table}`" for entry in self.sharing.own_entries):
+            way_out += f", and wait until the rules have sent its own entry of {tables} back"
         fix = (
-            f"start {peers}. If that is impossible, accept that new writes here may be lost "
+            f"{way_out}. If that is impossible, accept that new writes here may be lost "
             f"behind old ones: `bloomish members replace {self._transport.context.address} --empty`"
         )
         return str(Message(what, fix))
@@ -123,7 +139,7 @@ class CatchUpDriver:
             "differences": exchange.differences(),
             "rejected": sorted(exchange.rejected),
             "stranded": [*sharing.stranded],
-            "own_entries": [*sharing.own_entries],
+            "own_entries": [entry.table for entry in sharing.own_entries],
         }
 
     def stop(self) -> None:
@@ -136,7 +152,13 @@ class CatchUpDriver:
         if not self._has_started:
             return
         now = time.monotonic()
-        was_holding, self._is_holding = self._is_holding, bool(self._exchange.waits_for(now))
+        was_cut_off = self._is_cut_off
+        self._is_cut_off = bool(self._greetings and self._greetings.refusal_reason)
+        if was_cut_off and not self._is_cut_off:  # only now can the node catch up
+            self._reconnects_until = now + HOLD
+            self._begin_rounds()
+        waits = self._exchange.waits_for(now) or (self._gone and self._exchange.has_lost_disk())
+        was_holding, self._is_holding = self._is_holding, bool(waits)
         if was_holding:  # a held request may have timed out, or may go on
             self._transport.context.clients.congestion_changed()
         if not self._is_holding and self._exchange.has_lost_disk():

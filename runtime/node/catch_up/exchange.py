@@ -19,6 +19,9 @@ A message may be lost, repeated or late.  A round whose answer does not come beg
 After its start, a node holds its inputs until it has had a round with each peer that answers.
 Otherwise it might raise its own entry of a counter from an old value, and the increment would be
 lost.  A node that knows that it has lost its disk waits for all peers: any may have that entry.
+If such a table cannot be merged, only the rules can bring the entry back.  The node then repeats
+the round until it has all that the peer has of that entry.  Unless it knows of a lost disk, it
+gives up after a while, because the peer may be the one that lags.
 
 The driver calls `receive` for each message, and `advance` when `next_step` says so.  It sends the
 frames after a commit.  If there is a `piece`, it calls `merge_piece`, and takes a tick at once.
@@ -129,7 +132,7 @@ class CatchUp:
         self._merges = any(table.is_merged for table in sharing.tables)
         self._peers = {name: _Peer(is_new=False) for name in sharing.peers}
         self._timing = Timing(inf, inf)
-        self._now = 0.0
+        self._now = self._started = 0.0
         self._numbers = count(1)
         self._frames: Frames = []
         self._scans: dict[str, Scan] = {}
@@ -148,12 +151,13 @@ class CatchUp:
 
         With None, the node only takes part, as one that has missed nothing.
         """
-        self._now, self._timing = now, timing
+        self._now, self._started, self._timing = now, now, timing
+        waits = self._merges or any(table.awaited for table in self.sharing.tables)
         for peer in self._peers.values():
             if hold is None:
                 peer.due = min(peer.due, now + timing.period)
             else:
-                peer.due, peer.is_new, peer.awaited_until = now, self._merges, now + hold
+                peer.due, peer.is_new, peer.awaited_until = now, waits, now + hold
 
     def on_welcome(self, name: str, is_able: bool, now: float) -> None:
         """Note a new connection to a peer, and whether its release has the exchange."""
@@ -324,7 +328,7 @@ class CatchUp:
                 del self._digests[name]
 
     def _take_round(self, name: str, peer: _Peer) -> Steps[None]:
-        is_ahead = has_fetched = False
+        is_ahead = has_fetched = lacks_entry = False
         for label, (parts, total) in [*self._digests[name].items()]:
             if (table := self._tables.get(label)) is None:
                 continue
@@ -333,6 +337,8 @@ class CatchUp:
             if own != theirs and parts and table.is_merged:
                 has_fetched |= yield from self._fetch(name, table)
                 own = yield from self._digest(table.name)
+            elif own != theirs and parts and table.awaited and peer.is_new:
+                lacks_entry |= yield from self._lacks_own_entry(name, table)
             is_ahead |= own != theirs and table.is_merged
             self._note_digests(table.name, name, own, theirs)
         if is_ahead and peer.is_new:
@@ -341,7 +347,13 @@ class CatchUp:
             for other in self._peers.keys() - {name}:
                 if not self._peers[other].is_new:
                     self.on_missed(other)
-        peer.is_new, peer.slowness = False, 1
+        peer.slowness = 1
+        period, patience = self._timing
+        waited = self._now - self._started
+        peer.is_new = lacks_entry and (self.has_lost_disk() or waited < patience)
+        if peer.is_new:
+            peer.awaited_until = self._started + patience
+            peer.due = self._now + min(max(waited / 10, patience / 100), period)
 
     def _note_digests(self, table: str, name: str, own: Digest, theirs: Digest) -> None:
         before = self._mismatches.pop((table, name), None)
@@ -353,14 +365,28 @@ class CatchUp:
         elif all(other != table for other, _ in self._mismatches):
             self.rejected.discard(table)
 
-    def _fetch(self, name: str, table: ComparedTable) -> Steps[bool]:
-        """Merge the rows of a table that a peer has.  Return whether there were any."""
+    def _find_difference(self, name: str, table: ComparedTable) -> Steps[None]:
+        """Let a peer know which rows of a table to give."""
         scan = self._scans[table.name]
         yield from scan.sorted()
         ranges = [WHOLE]
         while ranges:
             described = [scan.describe(*one) for one in ranges[:RANGES]]
             ranges[:RANGES] = yield from self._ask(name, "ranges", (table.label, described))
+
+    def _lacks_own_entry(self, name: str, table: ComparedTable) -> Steps[bool]:
+        """Return whether a peer has a part of this node's own entry that the node lacks."""
+        assert table.awaited is not None
+        address = pack(self._evaluator.node) if table.awaited.has_address else b""
+        yield from self._find_difference(name, table)
+        while rows := (yield from self._ask(name, "rows", None)):
+            if any(address in row for row in rows):
+                return True
+        return False
+
+    def _fetch(self, name: str, table: ComparedTable) -> Steps[bool]:
+        """Merge the rows of a table that a peer has.  Return whether there were any."""
+        yield from self._find_difference(name, table)
         packer = msgpack.Packer()
         start = packer.pack_array_header(table.columns + 1) + pack(self._evaluator.node)
         channel = pack({table.name + FETCHED: None})[:-1]

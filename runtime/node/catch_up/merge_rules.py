@@ -12,7 +12,8 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.checks.absorbed_channels import FETCHED
-from bloomish.checks.shared_tables import LOGGED, shared_tables
+from bloomish.checks.own_entries import OwnEntry, own_entries
+from bloomish.checks.shared_tables import LOGGED, RoleRules
 from bloomish.ir.memoization import once_per_key
 from bloomish.ir.text import type_text
 
@@ -28,6 +29,8 @@ class ComparedTable(NamedTuple):
     is_merged: bool
     mirror: str
     """See `SharedTable`."""
+    awaited: OwnEntry | None
+    """The entry that the rules must bring back, before the node takes inputs."""
 
 
 class Sharing(NamedTuple):
@@ -40,8 +43,7 @@ class Sharing(NamedTuple):
     kept: frozenset[str] = frozenset()
     """See `SharedTable`."""
     rosters: Mapping[str, Sequence[str]] = {}
-    own_entries: tuple[str, ...] = ()
-    """The tables with `SharedTable.has_own_entry`."""
+    own_entries: tuple[OwnEntry, ...] = ()
 
 
 def sharing_of(
@@ -50,15 +52,8 @@ def sharing_of(
     rosters: Mapping[str, Sequence[str]],
     others: Sequence[ir.Program],
     is_replicated: bool = False,
-    intents: tuple[ir.Intent, ...] = (),
 ) -> Sharing:
-    """Return what a node shares.  `others` are the programs of the other roles.
-
-    `intents` are the `assume` lines of the source, if the program is a version, which has none.
-    """
-    if intents:
-        bare = program
-        program = once_per_key(bare, intents, lambda: replace(bare, intents=intents))
+    """Return what a node shares.  `others` are the programs of the other roles."""
     # The result holds on to the other programs, so their identities stay theirs.
     key = (node, repr([*rosters.items()]), tuple(map(id, others)), is_replicated)
     return once_per_key(
@@ -75,21 +70,24 @@ def _sharing(
 ) -> Sharing:
     roles = frozenset(role for role, nodes in rosters.items() if node in nodes)
     peers = dict.fromkeys(peer for role in sorted(roles) for peer in rosters[role] if peer != node)
-    shared = {one.name: one for one in shared_tables(program, roles, others, is_replicated)}
+    rules = RoleRules(program, roles, others)
+    shared = {one.name: one for one in rules.shared(is_replicated)}
     stranded = {name: one.obstacle for name, one in shared.items() if one.is_stranded}
     if is_replicated or not peers or program.service is not None:
         return Sharing(stranded=stranded, rosters=rosters)
     converged = {one.collection for one in program.assumptions if one.kind == "converged"}
+    own = own_entries(rules, [*shared.values()])
+    awaited = {entry.table: entry for entry in own if entry.may_return}
     tables = []
     for table in (one for one in program.collections if one.kind == "table"):
         obstacle = shared[table.name].obstacle if table.name in shared else "it is not shared"
-        if not obstacle or (table.name in converged and obstacle != LOGGED):
+        entry = awaited.get(table.name)
+        if not obstacle or entry or (table.name in converged and obstacle != LOGGED):
             form = [(type_text(one.type), one.key) for one in table.columns]
             label = f"{table.name} {zlib.crc32(repr((form, not obstacle)).encode()):x}"
             mirror = "" if obstacle else shared[table.name].mirror
-            tables.append(ComparedTable(table.name, label, len(form), not obstacle, mirror))
+            tables.append(ComparedTable(table.name, label, len(form), not obstacle, mirror, entry))
     kept = frozenset().union(*(one.kept for one in shared.values()))
-    own = tuple(name for name, one in shared.items() if one.has_own_entry)
     return Sharing(tuple(peers) if tables else (), tuple(tables), stranded, kept, rosters, own)
 
 

@@ -12,11 +12,13 @@ given away before.  It cannot know that by itself, but its peers can:
 
 A node with a queue, a commit or a window is *guarded*.  While its disk is lost, it exchanges no
 rows with peers and takes none from clients.  Any other node goes on, with a warning.  A
-client accepts its loss by itself.
+client accepts its loss by itself.  A node with *own entries*, as in a counter, exchanges rows only
+within its role until it has caught up: a message of another role may raise an entry like an input.
 
-A node that is guarded, or has rosters to compare, greets all peers when it starts: they may never
-send it a row.  With an empty disk, it does so before its first tick, but does not wait for peers
-that are down.  A replicated node greets all peers, too, so that they learn of its new primary.
+A node that is guarded, or has own entries or rosters to compare, greets all peers when it starts:
+they may never send it a row.  With an empty disk, it does so before its first tick, but does not
+wait for peers that are down.  A replicated node greets all peers, too, so that they learn of its
+new primary.
 
 A restore or a migration gives all disks a new *history*.  Disks of different histories exchange no
 rows.  `group/rebuilt_peers.py` has the part of a handshake that is about rebuilt groups.
@@ -33,6 +35,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.connection_context import ConnectionContext, Primary
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import GuardsStatus
 from bloomish.runtime.node.group.rebuilt_peers import RebuiltPeers, retired_disk_message
 from bloomish.runtime.node.replica.bootstrap_wait import BootstrapWait
@@ -77,8 +80,8 @@ class SafetyRequirements(NamedTuple):
     """The roster that must not grow, as `stored_rosters.py` keeps it."""
     other_programs: tuple[ir.Program, ...] = ()
     """The programs of the other roles, whose broadcasts may fill this node's tables."""
-    intents: tuple[ir.Intent, ...] = ()
-    """The `assume` lines of the node's source, which say whether a table has copies."""
+    has_own_entries: bool = False
+    """See `checks/own_entries.py`."""
 
 
 def disk_loss_text(witnesses: Sequence[str], is_guarded: bool) -> str:
@@ -156,7 +159,9 @@ class DiskHandshake:
         self._waits = waits and self._is_empty
         path = store.path if store and self._waits and not context.primary else None
         self.waiting = BootstrapWait(context, (), (), path, path is not None, version)
-        greets = store is not None and not has_log and (self._is_guarded or bool(needs.rosters))
+        self._has_own_entries = needs.has_own_entries
+        must_know = self._is_guarded or self._has_own_entries or bool(needs.rosters)
+        greets = store is not None and not has_log and must_know
         self._silent = self._peers if greets or self._waits or context.primary else []
         """The peers that this node has yet to greet."""
         self._unfounded: set[str] = set()
@@ -279,6 +284,9 @@ class DiskHandshake:
             return self._other_rosters
         if greeting["guarded"] and (is_other or greeting["lost"]):
             return f"{peer} has lost its disk, so it gets no rows\n  help: {disk_loss_fix(peer)}"
+        own = self._context.address
+        if self._has_own_entries and self.lacks_own_rows and role_name(peer) != role_name(own):
+            return f"{own} has lost its disk, and has yet to catch up\n  help: {disk_loss_fix(own)}"
         return self.refusal_reason
 
     def _save_after_handshake(self, peer: str) -> None:

@@ -676,7 +676,7 @@ def _harms_of_a_lost_disk(shared: CatchUpStatus) -> Iterator[str]:
     if tables := ", ".join(f"`{table}`" for table in shared["stranded"]):
         yield f"It cannot get the earlier rows of {tables} from its peers"
     if tables := ", ".join(f"`{table}`" for table in shared["own_entries"]):
-        yield f"It may have changed its own entry of {tables} before it had the earlier value"
+        yield f"It cannot fetch its own entry of {tables}, and may have counted on without it"
 
 
 def _of_lost_calls(up: Mapping[str, Status], former: Collection[str]) -> Iterator[Finding]:

@@ -66,7 +66,7 @@ class CatchUpRounds:
 
     def on_start(self, node: SimulatedNode, has_lost_disk: bool) -> None:
         """Begin the rounds of a node that starts, and those of its role if it lacks rows."""
-        if not any(table.is_merged for table in node.sharing.tables):
+        if not any(table.is_merged or table.awaited for table in node.sharing.tables):
             return
         if has_lost_disk:
             self._lost.add(node.name)

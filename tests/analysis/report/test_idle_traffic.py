@@ -99,6 +99,21 @@ def test_traffic_that_ends_or_stays_small_is_not_mentioned(replica, lines):
     assert not [*idle_traffic(as_deployment(replica(*lines)).deployment)]
 
 
+@pytest.mark.slow
+def test_an_inserted_queue_does_not_make_a_receiver_that_merges_need_repetitions(replica):
+    numbered = (
+        "last = table(n=Max(int))",
+        "last <= [(0,)]",
+        "last(item + 1) <+ add(_) & last(item)",
+    )
+    planned = coordinate(
+        replica(STANDING, *numbered, "known(item) <+ add(_) & last(item) & known(0)")
+    )
+    program = planned.deployed.deployment.roles[0].program
+    assert any(one.name.endswith(".ordered_tell") for one in program.collections)
+    assert "idle:" not in plan_report.render(planned)
+
+
 def test_the_plan_gives_a_rule_that_is_silent(replica):
     planned = coordinate(replica(GOSSIP))
     text = " ".join(plan_report.render(planned).split())

@@ -182,17 +182,152 @@ def test_a_roster_does_not_grow_and_a_lost_disk_fails_if_a_table_cannot_catch_up
         until(lambda: site.is_ready(B))
 
 
-def test_a_lost_disk_fails_if_a_counter_cannot_be_merged(site_of):  # noqa: F811
-    merge = "counts(node, n) <= share(_, node, n)"
-    with site_of(Site, GOSSIP.edited(merge, f"{merge} & peers(node)")) as site:
+MERGE = "counts(node, n) <= share(_, node, n)"
+RAISE = "counts(here, n + m) <+ bump(m) & counts(here, n)"
+PLANNED = "coordinate = true"
+ON_REQUEST = GOSSIP.edited(MERGE, f"{MERGE} & peers(node)").edited(
+    "<~ counts(node, n) &", "<~ told(_, _) & counts(node, n) &"
+).edited(
+    "    words <= add",
+    "    told = channel(to=Address, word=str)\n"
+    "    told(node, word) <~ add(word) & peers(node)\n"
+    "    words <= add",
+)  # fmt: skip
+"""A counter that cannot be merged.  All nodes send it when a word is added."""
+
+
+def is_held(name):
+    with bloomish.connect(name, cluster=FILE, timeout=0.5) as node:
+        with pytest.raises(bloomish.NodeUnavailable, match="holds its inputs"):
+            node.insert("bump", [(7,)])
+    return True
+
+
+def spreads(site, count, name=A):
+    """Wait until the gossip of a node has given all nodes this count of A."""
+
+    def has_it(name):
+        with site.connect(name) as node:
+            return (A, count) in node.contents("counts")
+
+    until(lambda: insert(site, name, "add", [("go",)]) or all(map(has_it, site.running)))
+
+
+def silence(site):
+    """Restart all nodes, so that no message is under way."""
+    until(lambda: not any(status_of(site, name)["unacknowledged"] for name in site.running))
+    bytes_sent(site)
+    site.restart(*site.running)
+
+
+def test_under_its_plan_a_counter_that_cannot_be_merged_loses_no_increment(site_of):  # noqa: F811
+    kind = GOSSIP.edited(MERGE, f"{MERGE} & peers(node)")
+    with site_of(Site, replace(kind, settings=PLANNED)) as site:
+        site.start(A, B, C)
+        insert(site, A, "bump", [(2,)])
+        holds(site, "counts", [(A, 2), (B, 0), (C, 0)])
+        site.stop(C)
+        site.replace_disk(A)
+        assert is_held(A)
+        site.start(C)
+        insert(site, A, "bump", [(1,)])
+        holds(site, "counts", [(A, 3), (B, 0), (C, 0)])
+
+
+def test_a_counter_that_cannot_be_merged_waits_for_its_own_entry(site_of):  # noqa: F811
+    with site_of(Site, ON_REQUEST) as site:
+        site.start(A)
+        insert(site, A, "bump", [(1,)])  # a new cluster waits for nobody
+        site.stop(A)
+        shutil.copytree(site.folder(A), "older")
+        site.start(A, B, C)
+        insert(site, A, "bump", [(10,)])
+        spreads(site, 11)
+        silence(site)
+        site.restart(A, folder="older")
+        assert is_held(A)
+        spreads(site, 11, B)
+        insert(site, A, "bump", [(100,)])
+        spreads(site, 111)
+
+        silence(site)
+        site.replace_disk(A)
+        assert is_held(A)
+        site.status("sent its own entry of `counts` back")
+        spreads(site, 111, B)
+        insert(site, B, "bump", [(5,)])  # the entries of others need not have come
+        insert(site, A, "bump", [(1_000,)])
+        spreads(site, 1_111)
+        site.run("status", 1)
+        site.run(f"members replace {A} --empty")
+        insert(site, A, "add", [("last",)])
+        site.wait_for_health()
+
+
+def test_a_node_that_counts_in_a_table_of_its_own_waits_for_the_operator(site_of):  # noqa: F811
+    own = (
+        "mine = table(n=Max(int), durable=True)\n    mine <= [(0,)]\n"
+        "    mine(n + m) <+ bump(m) & mine(n)\n    counts(here, n) <= mine(n)"
+    )
+    with site_of(Site, GOSSIP.edited(RAISE, own)) as site:
         site.start(A, B, C)
         insert(site, A, "bump", [(2,)])
         holds(site, "counts", [(A, 2), (B, 0), (C, 0)])
         site.replace_disk(A)
-        site.status("its own entry of `counts`")
+        holds(site, "counts", [(A, 2), (B, 0), (C, 0)])
+        assert is_held(A)
+        site.status("it counts on from `mine`")
         site.run("status", 1)
         site.run(f"members replace {A} --empty")
+        insert(site, A, "bump", [(3,)])
+        holds(site, "counts", [(A, 3), (B, 0), (C, 0)])
         site.wait_for_health()
+
+
+def test_the_messages_of_another_role_wait_for_the_own_entry_too(site_of):  # noqa: F811
+    front = f"""
+class Wire(Program):
+    bumped = channel(to=Address, n=int, durable=True)
+
+class Front(Wire):
+    bump = input(n=int)
+    Wire.bumped("{A}", n) <~ bump(n)
+
+class Words(Wire):"""
+    kind = ON_REQUEST.edited("class Words(Program):", front)
+    kind = kind.edited("<+ bump(m)", "<+ Wire.bumped(_, m)").edited("(keep=", "(front=Front, keep=")
+    with site_of(Site, replace(kind, others=("front-0",))) as site:
+        site.start(A, B, C, "front-0")
+        insert(site, "front-0", "bump", [(2,)])
+        until(lambda: not status_of(site, "front-0")["unacknowledged"])
+        site.stop("front-0")
+        spreads(site, 2)
+        silence(site)
+        site.replace_disk(A)
+        site.start("front-0")
+        insert(site, "front-0", "bump", [(1,)])
+        until(lambda: A in status_of(site, "front-0")["unreachable"])
+        insert(site, B, "add", [("go",)])
+        holds(site, "counts", [(A, 3), (B, 0), (C, 0)], A)
+
+
+@pytest.mark.parametrize("is_guarded", [False, True])
+def test_a_counter_behind_an_inserted_queue_is_fetched(site_of, is_guarded):  # noqa: F811
+    ordered = (
+        "last = table(k=Key(int), n=int)\n    last(0, n) <+- bump(n)\n    shown = output(n=int)"
+    )
+    kind = GOSSIP.having(f"{ordered}\n    shown(n) <= last(_, n)") if is_guarded else GOSSIP
+    with site_of(Site, replace(kind, settings=PLANNED)) as site:
+        site.start(A, B, C)
+        insert(site, A, "bump", [(1,), (2,)])
+        holds(site, "counts", [(A, 3), (B, 0), (C, 0)])
+        site.replace_disk(A)
+        if is_guarded:
+            site.status("so it takes no rows")
+            site.run(f"members replace {A} --empty")
+        insert(site, A, "bump", [(10,)])
+        holds(site, "counts", [(A, 13), (B, 0), (C, 0)])
+        assert not status_of(site, B)["counters"]["rows_resent"]
 
 
 def test_a_replica_that_joins_a_log_fetches_what_bypasses_it_or_is_refused(site_of):  # noqa: F811

@@ -2,6 +2,7 @@
 
 import pytest
 
+from bloomish.checks.local_queues import local_queues
 from bloomish.runtime.node.catch_up.exchange import CatchUp
 from bloomish.runtime.simulation.coordinated.load_with_original import load_with_original
 from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
@@ -91,5 +92,37 @@ def test_joins_and_lost_disks_are_default_faults_if_the_plan_stores_nothing_else
     assert cluster.original.is_changed
     settings = SimulationSettings(cluster, PRESETS["default"])
     results = [run_seed(settings, seed) for seed in range(40)]
+    assert not [violation for result in results for violation in result.violations]
+    assert {"join", "losedisk"} <= {fault.kind for result in results for fault in result.schedule}
+
+
+COUNTER = """
+from bloomish import *
+from bloomish import _
+
+counts, n, node = variables("counts n node")
+
+class Replica(Program):
+    replicas = roster("replica")
+    add = input(n=int)
+    kept = table(counts=GCounter)
+    share = channel(to=Address, counts=GCounter)
+    kept <= [((),)]
+    kept(counts.increment(here, n)) <+ add(n) & (n > 0) & kept(counts)
+    share(node, counts) <~ kept(counts) & replicas(node) & (node != here)
+    kept(counts) <= share(_, counts)
+    converged(kept)
+
+cluster = Cluster(replica=Replica * 3)
+"""
+
+
+def test_it_follows_a_node_that_fetches_beside_its_queue(tmp_path):
+    file = tmp_path / f"{tmp_path.name}.py"
+    file.write_text(COUNTER)
+    cluster = load_with_original(TargetSpec(str(file), coordinate=True))
+    assert local_queues(cluster.members[0].program)
+    settings = SimulationSettings(cluster, PRESETS["default"])
+    results = [run_seed(settings, seed) for seed in range(20)]
     assert not [violation for result in results for violation in result.violations]
     assert {"join", "losedisk"} <= {fault.kind for result in results for fault in result.schedule}

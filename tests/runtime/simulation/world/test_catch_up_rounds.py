@@ -83,6 +83,19 @@ def test_a_node_that_has_lost_its_disk_holds_its_inputs(source_of):
     assert counts_of(world) == [11, 11, 11]
 
 
+def test_it_holds_them_until_the_rules_bring_back_a_counter_that_cannot_be_merged(source_of):
+    more = (
+        "beat = periodic(3.0); "
+        "told(node, sender, n) <~ beat(_) & counts(sender, n) & replicas(node); "
+        "counts(sender, n) <= told(_, sender, n) & replicas(sender)"
+    )
+    world = world_with(source_of(False, more), f"losedisk {A} 0.5-1")
+    assert not any(table.is_merged for table in world.cluster.sharing[A].tables)
+    world.at(2 * SECOND, world.insert, A, "bump", [(10,)])
+    world.run(9 * SECOND)
+    assert counts_of(world) == [11, 11, 11]
+
+
 def test_a_lost_message_still_shows_without_such_a_fault(source_of):
     world = world_with(source_of(is_durable=False), f"drop {A}>{B}#1; restart {B} 1-2")
     world.run(60 * SECOND)
