@@ -7,6 +7,7 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.analysis.check_result import Report
 from bloomish.analysis.report.text_formatting import WIDTH
+from bloomish.analysis.shipped_programs import is_in_shared_state
 from bloomish.checks.own_entries import OwnEntry, own_entries
 from bloomish.checks.shared_tables import LOGGED, RoleRules, SharedTable
 
@@ -47,8 +48,11 @@ def _sharing(roles: tuple[ir.Role, ...]) -> ClusterSharing:
 def is_worth_planning(lasting: ir.Deployment, has_races: bool) -> bool:
     """Return whether a report needs the plan of a cluster, given with all its tables durable.
 
-    The plan for a race may take long, and lets no node merge a table that has an obstacle now.
+    The plan for a race may take long, and lets no node merge a table that has an obstacle now.  The
+    plan for the shared state takes longest.
     """
+    if any(is_in_shared_state(role.program.span.file) for role in lasting.roles):
+        return False
     found = _sharing(lasting.roles)
     if any(not table.obstacle for table in found.shared.values()) or found.unstated:
         return True

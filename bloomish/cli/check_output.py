@@ -12,6 +12,7 @@ from bloomish.analysis.target_loading import Checkable, load_for_analysis
 from bloomish.cli.check_options import CheckOptions
 from bloomish.cli.printing import json_text
 from bloomish.ir.diagnostics import errors_among
+from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.explain.service_role_split import TargetParts, split_target
 from bloomish.targets.program_loading import Target
 
@@ -63,15 +64,18 @@ def _check_programs(program: Checkable, asked: CheckOptions) -> Report:
 def _planned_sharing(target: Target, report: Report) -> ir.Deployment | None:
     """Return a cluster with its plan, if it may share tables.  A plan takes as long as a check."""
     from bloomish.analysis.coordination.channels.lasting_tables import with_lasting_tables
-    from bloomish.analysis.load_with_coordination import coordinate_and_share
+    from bloomish.analysis.load_with_coordination import load_target
 
     if target.cluster is None:
         return None
     lasting = with_lasting_tables(target.cluster).deployment
     if not is_worth_planning(lasting, report.needs_coordination):
         return None
-    found = coordinate_and_share(target, replace(target.spec, coordinate=True))
-    return found.deployed.deployment if found.runs else None
+    try:
+        planned = load_target(replace(target.spec, coordinate=True), plain=target).cluster
+    except BloomishError:  # so it does not run with a plan, and `coordinate` says why
+        return None
+    return planned.deployment if planned else None
 
 
 def _explain_services(parts: TargetParts, asked: CheckOptions) -> list[Explained]:
