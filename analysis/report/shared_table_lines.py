@@ -8,6 +8,7 @@ from bloomish import ir
 from bloomish.analysis.check_result import Report
 from bloomish.analysis.report.text_formatting import WIDTH
 from bloomish.analysis.shipped_programs import is_in_shared_state
+from bloomish.checks.absorbed_channels import log_prefixes_with_timers
 from bloomish.checks.own_entries import OwnEntry, own_entries
 from bloomish.checks.shared_tables import LOGGED, RoleRules, SharedTable
 
@@ -37,10 +38,12 @@ def _sharing(roles: tuple[ir.Role, ...]) -> ClusterSharing:
         rules = RoleRules(role.program, {role.name}, others)
         shared = rules.shared(role.members > 0)
         found.shared.update((prefix + table.name, table) for table in shared)
-        if not role.members:
+        # No peer tells a replica of a log that it has lost its disk.
+        if not (role.members or log_prefixes_with_timers(role.program)):
             found.own_entries.update(
                 (prefix + one.table, one) for one in own_entries(rules, shared)
             )
+        if not role.members:
             found.unstated.extend(prefix + one for one in rules.written if rules.looks_shared(one))
     return found
 
