@@ -1,5 +1,6 @@
 """Compile the services of a target to the programs that their replicas run."""
 
+from collections.abc import Set
 from dataclasses import replace
 
 from bloomish import ir
@@ -7,6 +8,7 @@ from bloomish.analysis.result_cache import cached_object
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
 from bloomish.ir.limits import tick_values
+from bloomish.ir.migrations import service_rules_digest
 from bloomish.ir.python_references import Externals
 from bloomish.ir.service_structure import Written, is_uncompiled_service
 from bloomish.notation.cluster import CompiledCluster
@@ -28,6 +30,7 @@ def with_compiled_services(target: Target) -> Target:
             f"{target.spec.text}: `--coordinate` cannot change a cluster that has a service",
             fix="run the service in a cluster of its own; it needs no `--coordinate`",
         )
+    kept = target.spec.kept_services
     if target.cluster is not None:
         deployment = target.cluster.deployment
         externals = target.cluster.externals
@@ -35,14 +38,14 @@ def with_compiled_services(target: Target) -> Target:
         (only,) = target.programs
         name = only.program.name.lower()
         if only.program.service is not None and only.program.service.partition is None:
-            return replace(target, programs=tuple(_programs_by_role(only, name).values()))
+            return replace(target, programs=tuple(_programs_by_role(only, name, kept).values()))
         deployment = ir.Deployment("cluster", (ir.Role(name, only.program),))
         externals = {name: only.externals}
     roles = []
     python = {}
     for role in deployment.roles:
-        runnable_roles = _programs_by_role(Compiled(role.program, externals[role.name]), role.name)
-        for name, compiled in runnable_roles.items():
+        source = Compiled(role.program, externals[role.name])
+        for name, compiled in _programs_by_role(source, role.name, kept).items():
             if name in python:
                 raise BloomishError(
                     f"{target.spec.text}: `{name}` names both a role and a group of a service",
@@ -54,16 +57,20 @@ def with_compiled_services(target: Target) -> Target:
     return replace(target_for_cluster(target.spec, cluster), diagnostics=target.diagnostics)
 
 
-def _programs_by_role(service: Compiled, role: str) -> dict[str, Compiled]:
+def _programs_by_role(service: Compiled, role: str, kept: Set[str]) -> dict[str, Compiled]:
     """Map each role to the program that it runs, compiling `service` if it is a service.
 
-    Only a partitioned service gives more than one role.
+    Only a partitioned service gives more than one role.  `kept` is `TargetSpec.kept_services`.
     """
     if service.program.service is None or not is_uncompiled_service(service.program):
         return {role: service}
+    from bloomish.analysis.services.offline_calls import kept_calls
     from bloomish.analysis.services.operation_classes import plan_service
 
     plan = plan_service(service)
+    free = plan.free
+    if service_rules_digest(service.program) not in kept:
+        free = free.difference(kept_calls(Written(service.program), free))
 
     def compile_programs() -> dict[str, ir.Program]:
         # These imports build the rules of the protocol, which takes longer than compiling.
@@ -73,9 +80,9 @@ def _programs_by_role(service: Compiled, role: str) -> dict[str, Compiled]:
             return {name: group.program for name, group in compile_groups(service, role).items()}
         from bloomish.analysis.services.compiler.service_compiler import compile_service
 
-        return {role: compile_service(service, plan.free, role, plan.escrow).program}
+        return {role: compile_service(service, free, role, plan.escrow).program}
 
-    classes = f"{sorted(plan.free)} {sorted(plan.escrow)}"
+    classes = f"{sorted(free)} {sorted(plan.escrow)}"
     question = f"service {role} {classes} {tick_values()}\n{to_json(service.program)}"
     programs = cached_object(question, compile_programs)
     return {name: _with_functions(program, service.externals) for name, program in programs.items()}

@@ -7,11 +7,11 @@ An *error* is a finding of `check` that implies a wrong result or a leak: see `E
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir
+from bloomish.analysis.services.offline_calls import not_free_errors
 from bloomish.analysis.services.task_key_warnings import unstable_key_warnings
 from bloomish.checks.impure_functions import impure_warnings
 from bloomish.checks.monotone_recursion import non_monotone_warnings
 from bloomish.ir.diagnostics import Diagnostic, errors_among, filter_ignored_warnings
-from bloomish.ir.python_references import Externals
 from bloomish.ir.service_structure import Written
 from bloomish.targets.program_loading import Target
 from bloomish.targets.roles_and_nodes import TargetRole
@@ -24,15 +24,16 @@ def errors_of_role(target: Target, role: TargetRole) -> list[Diagnostic]:
     written = target.uncoordinated or target
     found = [*written.warnings, *written.diagnostics.get(name, ())]
     if source:
-        found += filter_ignored_warnings(_of_service(source, role.externals))
+        found += filter_ignored_warnings(_of_service(source, role))
     else:
         found += _of_program(target, role)
     return errors_among(found)
 
 
-def _of_service(source: ir.Program, externals: Externals) -> Iterator[Diagnostic]:
+def _of_service(source: ir.Program, role: TargetRole) -> Iterator[Diagnostic]:
     service = Written(source)
-    yield from impure_warnings(source, externals, source.rules)
+    yield from impure_warnings(source, role.externals, source.rules)
+    yield from not_free_errors(service, {*Written(role.program).service.free})
     for operation in service.operations.values():
         yield from unstable_key_warnings(service, operation)
 

@@ -50,13 +50,15 @@ def survives_restart(service: Written, operation: str) -> bool:
     return bool(tables) and tables <= {*service.service.survives_restart}
 
 
-def revocation_warnings(service: Written, early: Set[str]) -> Iterator[Diagnostic]:
+def revocation_warnings(service: Written, alone: Set[str]) -> Iterator[Diagnostic]:
     """Yield a warning for each table of permissions that a query may read at any age.
 
-    `early` has the operations that are not ordered now.  A table from which no rule deletes gets
+    `alone` has the calls that a replica answers alone.  A table from which no rule deletes gets
     the warning, too: an operator can delete its rows, and a new row may be a ban.
     """
-    for table, names in unbounded_permissions(service, skip_ignored=True).items():
+    for table, queries in unbounded_permissions(service, skip_ignored=True).items():
+        if not (names := [name for name in queries if name in alone]):
+            continue
         is_overwritten = any(
             rule.head == table and rule.op in ("<-", "<+-") for rule in service.program.rules
         )
@@ -68,7 +70,7 @@ def revocation_warnings(service: Written, early: Set[str]) -> Iterator[Diagnosti
         writers = ", ".join(
             name
             for name in service.operations
-            if name in early and writes_table(service, name, table)
+            if name in alone and writes_table(service, name, table)
         )
         yield Diagnostic(
             "unbounded-revocation",

@@ -28,7 +28,7 @@ at, author, n, name, other, post, text, times, user = variables(
 def feed(ordered: bool) -> Any:
     """Return a feed on three replicas.  With `ordered`, no operation is free."""
 
-    class Feed(Service):
+    class Feed(Service, offline=not ordered):
         users = table(name=str)
         posts = table(post=Key(str), author=str, at=float, text=str)
         no_author = invariant(post=str)

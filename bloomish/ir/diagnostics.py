@@ -15,7 +15,7 @@ ERRORS = (
     *("import-time-call", "dropped-condition", "unread-call", "identity-test", "lost-alternative"),
     *("after-loop", "hidden-module", "merged-rows", "merged-items", "open-key"),
     *("unstable-task-key", "impure-function", "evaluation-order"),
-    *("unenforced-constraint", "equal-rows"),
+    *("unenforced-constraint", "equal-rows", "not-offline"),
 )
 """The codes that imply a wrong result or a leak.  `check` fails, and no new node starts."""
 CODES = (

@@ -102,6 +102,7 @@ def service_rules_digest(program: ir.Program) -> str:
                 operation.by,
                 operation.descending,
                 *operation.then,
+                *["offline"] * (operation.offline or program.service.offline),
             )
         )
         for operation in (source.service or program.service).operations

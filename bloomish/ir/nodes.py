@@ -646,6 +646,8 @@ class Operation:
     has_caller: bool = False
     then: tuple[str, ...] = field(default=(), repr=False, kw_only=True)
     """The columns that sort the rows which tie in `by`.  A "-" before a name reverses it."""
+    offline: bool = field(default=False, repr=False, kw_only=True)
+    """Whether the author lets a replica answer this call alone."""
 
 
 @frozen
@@ -730,6 +732,8 @@ class Service:
     """The stale tables whose bound goes on after a restart, measured by the wall clock."""
     copied: tuple[tuple[str, float], ...] = field(default=(), repr=False, kw_only=True)
     """Each table that all groups have a copy of, with the greatest age of a copy in seconds."""
+    offline: bool = field(default=False, repr=False, kw_only=True)
+    """Whether the author lets a replica answer all queries and all free operations alone."""
 
 
 @frozen

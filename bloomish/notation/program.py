@@ -241,7 +241,11 @@ class ProgramMeta(type):
         frame = user_frame()
         invalidate_if_changed(frame.f_code.co_filename)
         options.pop("digest", None)  # of a printed plan
-        if options not in ({}, DEDALUS):
+        if any(hasattr(base, "_bloomish_service") for base in bases):
+            if not isinstance(options.pop("offline", False), bool) or options:
+                fix = f"write `class {name}(Service):`, or `class {name}(Service, offline=True):`"
+                fail("DEC10", f"`class {name}` takes only the option `offline=True`", fix)
+        elif options not in ({}, DEDALUS):
             fail("DEC10", f"`class {name}` takes no options", f"write `class {name}(Program):`")
         return ClassBody(name, bases, span_of_frame(frame))
 
@@ -266,8 +270,8 @@ class ProgramMeta(type):
                 )
         cls = super().__new__(metacls, name, bases, dict(namespace))
         type.__setattr__(cls, "_bloomish_scope", namespace)
-        if "digest" in options:
-            type.__setattr__(cls, "_bloomish_digest", options.pop("digest"))
+        for option in options.keys() & {"digest", "offline"}:
+            type.__setattr__(cls, f"_bloomish_{option}", options.pop(option))
         lint_source(cls, user_frame())
         if not cls.__module__.startswith(ON_DEMAND):
             cls._bloomish_build(options == DEDALUS)
@@ -324,9 +328,17 @@ class Program(metaclass=ProgramMeta):
 
 
 class Service(Program):
-    """The base of every service: tables, operations, queries and invariants for one machine."""
+    """The base of every service: tables, operations, queries and invariants for one machine.
+
+    With `class Till(Service, offline=True)`, a replica answers all queries and all free operations
+    alone.
+    """
 
     _bloomish_service = True
+
+    if TYPE_CHECKING:
+
+        def __init_subclass__(cls, *, offline: bool = False) -> None: ...
 
 
 def compile(program: type[Program]) -> Compiled:

@@ -304,19 +304,26 @@ def _pop_option(columns: dict[str, Any], name: str) -> bool:
 def operation(*args: Any, **parameters: Any) -> Operation:
     """Declare a call that may write tables.
 
-    With `late=True`, a call may take effect after its answer.  With `ordered=True`, every call
+    With `offline=True`, a replica answers alone; the operation must then be free.  With
+    `late=True`, a call may even take effect after its answer.  With `ordered=True`, every call
     passes the log.
     """
     _require_keyword_columns("operation", args)
-    late = _pop_option(parameters, "late")
-    ordered = _pop_option(parameters, "ordered")
-    return Operation(ir.Operation("", "operation", late=late, ordered=ordered), parameters)
+    late, ordered, offline = (
+        _pop_option(parameters, name) for name in ("late", "ordered", "offline")
+    )
+    declared = ir.Operation("", "operation", late=late, ordered=ordered, offline=offline)
+    return Operation(declared, parameters)
 
 
 def query(*args: Any, **parameters: Any) -> Operation:
-    """Declare a call that only reads.  `.returns(...)` declares the columns of its answer."""
+    """Declare a call that only reads.  `.returns(...)` declares the columns of its answer.
+
+    It sees rows that are at most ten seconds old.  With `offline=True`, they may be of any age.
+    """
     _require_keyword_columns("query", args)
-    return Operation(ir.Operation("", "query"), parameters)
+    offline = _pop_option(parameters, "offline")
+    return Operation(ir.Operation("", "query", offline=offline), parameters)
 
 
 def timer(*args: Any, **parameters: Any) -> Operation:
@@ -507,7 +514,7 @@ def service_of(cls: type[Any]) -> ir.Service:
     service = replace(service, feed=feed, feed_hours=hours, public=public)
     service = replace(service, retired=tuple(sorted(_retired_migrations(cls))))
     copied = tuple((table.name, table._copied) for table in declared if _is_copied(table))
-    service = replace(service, copied=copied)
+    service = replace(service, copied=copied, offline=getattr(cls, "_bloomish_offline", False))
     service = replace(service, erase_hours=getattr(cls, _ERASE, 0.0))
     surviving = (table for table in filter(_is_stale, declared) if table._survives_restart)
     service = replace(service, survives_restart=tuple(table.name for table in surviving))

@@ -1,6 +1,6 @@
 """What a command or a call names as its target: a program, and how to coordinate it."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from bloomish.ir.errors import BloomishError
 
@@ -19,6 +19,8 @@ class TargetSpec:
     coordinate: bool | None = False
     mechanism: str = ""
     shards: int = 1
+    kept_services: frozenset[str] = field(default=frozenset(), repr=False)
+    """The digests of the stored services that keep their free calls without the word `offline`."""
 
     def __post_init__(self) -> None:
         if not (self.mechanism or self.shards != 1):

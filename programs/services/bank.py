@@ -21,8 +21,8 @@ class Bank(Service):
     balance = counter(account=str)
     overdrawn = invariant(account=str)
 
-    open_account = operation(account=str)
-    deposit = operation(account=str, amount=int)
+    open_account = operation(account=str, offline=True)
+    deposit = operation(account=str, amount=int, offline=True)
     withdraw = operation(account=str, amount=int)
     transfer = operation(source=str, target=str, amount=int)
     statement = query(account=str).returns(balance=int)

@@ -11,7 +11,7 @@ from bloomish import (
 at, author, name, other, post, text, user = variables("at author name other post text user")
 
 
-class Feed(Service):
+class Feed(Service, offline=True):
     """Shows each user the latest posts of those whom they follow."""
 
     users = table(name=str)

@@ -23,7 +23,7 @@ def send_mail(key: str, order: str, user: str) -> str:
     return key
 
 
-class Shop(Service):
+class Shop(Service, offline=True):
     """Keeps stock, orders and reviews."""
 
     stock = counter(item=str, escrow=True)

@@ -14,7 +14,7 @@ seat, seconds, since, until, user = variables("seat seconds since until user")
 LONGEST_HOLD = 600.0
 
 
-class Tickets(Service):
+class Tickets(Service, offline=True):
     """Sells each seat once."""
 
     seats = table(seat=int)

@@ -22,7 +22,7 @@ OWNER = "owner"
 WEEK = 7 * 24 * 3600
 
 
-class Tills(Service):
+class Tills(Service, offline=True):
     """Sells from the stock of each shop, at the prices of head office."""
 
     partition(by="shop", groups=6, anywhere=True, place="prefix")

@@ -38,7 +38,7 @@ class Supply(NamedTuple):
     warehouse: int
 
 
-class Wholesale(Service):
+class Wholesale(Service, offline=True):
     """Takes orders and payments, and delivers the oldest order of each district."""
 
     items = table(item=Key(int), price=int)

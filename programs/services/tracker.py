@@ -21,7 +21,7 @@ Role = Literal["admin", "writer", "reader"]
 State = Literal["open", "closed"]
 
 
-class Tracker(Service):
+class Tracker(Service, offline=True):
     """Keeps projects, their members, and their numbered issues."""
 
     users = table(user=Key(str), email=str)

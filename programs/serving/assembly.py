@@ -34,6 +34,7 @@ FEATURES = {
     "Trials": ("core.trials:TrialRules",),
     "StaleReads": ("core.stale_reads:StaleReadRules",),
     "StoredBounds": ("core.stored_bounds:StoredBoundRules",),               # needs StaleReads
+    "FreshQueries": ("core.fresh_queries:FreshQueryRules",),                # needs StaleReads
     "Feeds": ("core.feeds:FeedRules",),
     "Secrets": ("core.secrets:SecretRules",),
     "Validation": ("core.validation:ValidationRules",),

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from bloomish import ir
+from bloomish.analysis.services.offline_calls import unchosen_calls
 from bloomish.checks.partitioning import operations_with_rerouted_retries
 from bloomish.ir.call_compatibility import call_incompatibilities, state_incompatibilities
 from bloomish.ir.errors import BloomishError, Message, pluralize
@@ -392,6 +393,7 @@ def _check_schemas(old: ir.Program, new: ir.Program, path: Path) -> None:
         _refuse_if_any([why], path)
     calls = [*call_incompatibilities(old, new), *operations_with_rerouted_retries(old, new)]
     calls += [*edited_migrations(old, new), *misleading_migrations(old, new)]
+    calls += unchosen_calls(old, new)
     try:
         old = migrated_program(old, new)
     except UpgradeRefused as refusal:

@@ -12,7 +12,7 @@ class Cinema(Service):
     reviews = table(text=str)
 
     buy = operation(seat=str, user=str)
-    review = operation(text=str)
+    review = operation(text=str, offline=True)
     owner = query(seat=str).returns(user=str)
 
     buy.refuse("taken") <= buy(seat, _) & sold(seat, _)

@@ -46,6 +46,7 @@ from bloomish.analysis.services.compiler.validated_invariants import (
     unvalidated_guard,
 )
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
+from bloomish.analysis.services.offline_calls import bounded_queries
 from bloomish.analysis.services.stale_reads import collections_read, stale_reads, survives_restart
 from bloomish.ir.python_references import Externals
 from bloomish.ir.service_structure import (
@@ -78,8 +79,9 @@ def compile_service(
     answer at once if it holds enough escrow rights.  `role` is the role of the replicas in their
     cluster; by default it is the name of the service in lower case.
     """
-    free = free | escrow
     service = Written(source.program)
+    bounded = [(name,) for name in bounded_queries(service, free)]
+    free = free | escrow
     early = (
         name
         for name, operation in service.operations.items()
@@ -93,7 +95,8 @@ def compile_service(
         Audits=service.invariants and not free,
         FreeCalls=free,
         Escrow=escrow,
-        StaleReads=bounds,
+        StaleReads=bounds or bounded,
+        FreshQueries=bounded,
         StoredBounds=surviving,
         FinalRefusals=final,
     )
@@ -109,6 +112,7 @@ def compile_service(
     replication_protocol_binding.add_inputs(out, service)
     replication_protocol_binding.add_facts(out, service, free)
     out.state("stale_bound", *bounds)
+    out.state("bounded_query", *bounded)
     out.state("surviving_operation", *surviving)
     replication_protocol_binding.add_snapshots(out, service, protocol)
     return Compiled(out.program(), externals)

@@ -55,6 +55,7 @@ class StaleReads(Program):
     # clock that keeps running during a suspend.
     backward_step = input(yes=bool)
     current_operation = scratch(name=str)  # a tested operation that is within its bound
+    wanted_barrier = scratch(yes=bool)      # send a barrier, unless one has just been sent
 
 
 class StaleReadRules(Replies, Requests, Sessions, StaleReads, LogPort):
@@ -62,17 +63,24 @@ class StaleReadRules(Replies, Requests, Sessions, StaleReads, LogPort):
 
     # A barrier that has no result yet, and the time at which it was sent.
     open_barrier = table(request=str, time=float)
-    recent_barrier = scratch(yes=bool)                  # at a beat: no new barrier is needed yet
-    new_barrier = scratch(request=str)                  # a barrier that this tick sends
+    recent_barrier = scratch(yes=bool)      # at a beat: the stale tables need no new barrier yet
+    young_barrier = scratch(yes=bool)       # a barrier is wanted, but the last one may still end
+    new_barrier = scratch(request=str)      # a barrier that this tick sends
 
     StaleReads.shortest_bound(min_(seconds)) <= StaleReads.stale_bound(_, seconds)
-    recent_barrier(True) <= LogPort.beat(_) & open_barrier(_, time) & (now() - time < PATIENCE)
     recent_barrier(True) <= (
         LogPort.beat(_) & StaleReads.current_time(_, time) & StaleReads.shortest_bound(seconds)
         & (now() - time < seconds / 3) & (now() - time < LONGEST_PAUSE)
     )
+    StaleReads.wanted_barrier(True) <= (
+        LogPort.beat(_) & StaleReads.shortest_bound(_) & notin(recent_barrier(_))
+    )
+    young_barrier(True) <= (
+        StaleReads.wanted_barrier(_) & open_barrier(_, time) & (now() - time < PATIENCE)
+    )
     new_barrier(key_of((BARRIER, me, now()))) <= (
-        LogPort.beat(_) & LogPort.serving_epoch(_) & LogPort.sender(me) & notin(recent_barrier(_))
+        StaleReads.wanted_barrier(_) & notin(young_barrier(_)) & LogPort.serving_epoch(_)
+        & LogPort.sender(me)
     )
     Requests.new_request(request, Call(request, BARRIER, (), False, False), NO_TOKEN) <= (
         new_barrier(request)

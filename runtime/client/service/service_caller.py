@@ -15,6 +15,7 @@ from bloomish.programs.serving.records import (
     PASSED,
     SESSION_AHEAD,
     TRIAL,
+    UNCONFIRMED,
     WITHDRAWN,
     Edit,
     Note,
@@ -58,6 +59,9 @@ NOTED = 4_000
 """The maximum length of an error text that is written to a node's log, in characters."""
 LEAVE_SESSION = (
     "try again when the nodes reach each other. To go on without that write, pass `session=None`"
+)
+ALLOW_OLD_ROWS = (
+    "try again when a majority is up. To allow rows of any age, declare the query `offline=True`"
 )
 OPTIONS = ("idempotency_key", "latest", "session", CALLER)
 
@@ -309,6 +313,8 @@ class ServiceCaller:
                     end = min(end, time() + LAST_CHANCE)
                 elif attempts.problem == SESSION_AHEAD:
                     problem = NodeUnavailable(problem.what, fix=LEAVE_SESSION)
+                elif attempts.problem == UNCONFIRMED:
+                    problem = NodeUnavailable(problem.what, fix=ALLOW_OLD_ROWS)
                 elif attempts.problem == WITHDRAWN:
                     problem = await session.timeout_error(replace(request, sent=False), timeout)
             left = round(end - time() - PAUSE, 2)

@@ -37,6 +37,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     seal_wiring,
     transaction_parts,
 )
+from bloomish.runtime.node.replica.kept_services import kept_by_store, with_kept_services
 from bloomish.runtime.node.replica.plan_record import PlanRecord, recorded_plan
 from bloomish.runtime.node.replica.program_versions import Version, planned_version
 from bloomish.runtime.node.replica.recorded_choices import in_stored_order
@@ -58,9 +59,12 @@ def load_node_program(
 
     For a member of a group, the program is the storage program.
     """
-    data = data if file.spec.coordinate else None
     places: dict[str, int] = {}
     try:
+        if data:
+            kept = kept_by_store(data / f"{name}.sqlite")
+            file = replace(file, spec=with_kept_services(file.spec, [kept]))
+        data = data if file.spec.coordinate else None
         if data and (record := recorded_plan(path := data / f"{name}.sqlite")):
             if record.is_for(plain := load(file.spec.text), file.spec):
                 return replay(record, plain, file, name, path)

@@ -15,6 +15,7 @@ from bloomish.analysis.services.conflict_causes import find_conflict_cause
 from bloomish.analysis.services.coordination_freedom_prover import PairQuestion, Prover
 from bloomish.analysis.services.counterexamples import ConflictExample
 from bloomish.analysis.services.escrow_bounds import escrow_counters
+from bloomish.analysis.services.offline_calls import WAITS, is_offline, not_free_errors
 from bloomish.analysis.services.omission_notes import omission_notes
 from bloomish.analysis.services.operation_classes import (
     BREAKS,
@@ -33,6 +34,7 @@ from bloomish.ir.diagnostics import filter_ignored_warnings
 from bloomish.ir.service_structure import DUE, REFUSE, Written, part_name
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.elaborate import Compiled
+from bloomish.programs.serving.records import FRESH_SECONDS
 from bloomish.runtime.evaluate.cost.cost_warnings import notes_on_program
 from bloomish.runtime.simulation.explain.counterexample_replay import CounterexampleReplay
 from bloomish.runtime.simulation.explain.counterexample_search import (
@@ -107,8 +109,10 @@ class ServiceExplainer:
         written = self.prover.written
         costs = notes_on_program(self._service.program, self._service.externals)
         omissions = omission_notes(written)
+        early = self.plan.free | self.plan.escrow
+        warnings = (*self._warnings, *filter_ignored_warnings(not_free_errors(written, early)))
         if self._is_split:
-            split = replace(explain_operations(written), warnings=self._warnings, costs=costs)
+            split = replace(explain_operations(written), warnings=warnings, costs=costs)
             return _with_wrong_results(replace(split, omissions=omissions), written)
         found = {
             name: self._basic_explanation(operation)
@@ -127,12 +131,9 @@ class ServiceExplainer:
             found[name] = self._add_timestamp_reason(found[name]) or self._add_reason_not_free(
                 found[name], share
             )
-        warnings = (
-            *self._warnings,
-            *filter_ignored_warnings(
-                revocation_warnings(written, self.plan.free | self.plan.escrow)
-            ),
-        )
+        local = (one.name for one in written.operations.values() if one.kind == "query")
+        alone = {name for name in (*early, *local) if is_offline(written, name)} | self.plan.escrow
+        warnings += (*filter_ignored_warnings(revocation_warnings(written, alone)),)
         classes = Explained(written.program, tuple(found.values()), self.plan.file, warnings, costs)
         return _with_wrong_results(replace(classes, omissions=omissions), written)
 
@@ -183,11 +184,14 @@ class ServiceExplainer:
     def _basic_explanation(self, operation: ir.Operation) -> OperationExplanation:
         name = operation.name
         span = self.prover.written.collections[operation.name].span
+        is_alone = is_offline(self.prover.written, name)
         if operation.kind == "query":
-            return OperationExplanation(
-                operation, "query", "answered at once, from its replica", span
-            )
+            bounded = f"answered from its replica, by rows at most {FRESH_SECONDS:g} s old"
+            reason = "answered at once, from its replica" if is_alone else bounded
+            return OperationExplanation(operation, "query", reason, span)
         plain = OperationExplanation(operation, *self.plan.decisions[name], span)
+        if plain.word == "free" and not is_alone:
+            return replace(plain, reason=WAITS)
         if plain.word == "escrow":
             return replace(plain, notes=(f"without rights it uses the log; {COST}",))
         return plain

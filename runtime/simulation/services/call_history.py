@@ -141,6 +141,8 @@ class ServiceHistory:
     """By id, the calls that were pending on a disk that is gone."""
     free: frozenset[str] = frozenset()
     """The operations that replicas may answer early."""
+    escrow: frozenset[str] = frozenset()
+    """Those of them that spend rights."""
 
     is_partitioned: bool = False
     """If true, `log` has the calls of all groups, and `bases` has only the final tables."""

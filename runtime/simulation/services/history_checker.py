@@ -3,7 +3,7 @@
 - The log, replayed call by call, gives each answer and the tables of each replica.
 - A query equals the replay up to its replica's position, followed by the pending calls there.
 - A session sees all that it has done or seen.  A `latest` query sees all that was answered.
-- No answer rests on old rows of a stale table for longer than its bound.
+- No answer rests on old rows for longer than a stale table, or the default for queries, allows.
 - A replica that refuses alone names the first matching rule that reads only the arguments.
 - A feed has each change of the replay, once and in order.
 - The successes are linearizable.  Only times, timers and the ends of late calls come from the log.
@@ -46,6 +46,8 @@ MADE_UP_SECONDS = 120.0
 """How long a service remembers the id of a call without a given key."""
 ATTEMPT_SECONDS = 60.0
 """How long a replica may go on with an attempt that its client has abandoned."""
+QUERY_SECONDS = 10.0
+"""How old the rows of a query may be, if the service says nothing about that."""
 NEVER = 1 << 60
 STATES = 20_000
 """The limit of the search for a linearization."""
@@ -300,7 +302,7 @@ class _LogReplay:
             yield ServiceViolation("a refusal was not final", f"{exchange}, but it took effect")
 
     def check_staleness(self) -> Iterator[ServiceViolation]:
-        """Check that no answer used rows of a stale table that were older than its bound allows.
+        """Check that no answer used rows that were older than their bound allows.
 
         A bound that survives a restart trusts the clock while the replica is down.
         """
@@ -312,7 +314,7 @@ class _LogReplay:
             if (sight := exchange.sight) is None:
                 continue
             due = self.history.moments.items()
-            for table, seconds in self.machine.stale_tables(exchange.call.operation).items():
+            for table, seconds in self._bounds(exchange.call.operation).items():
                 oldest = sight.moment - seconds
                 if table in service.survives_restart:
                     oldest -= sight.setback
@@ -322,6 +324,17 @@ class _LogReplay:
                 if last > sight.position and seen != wanted:
                     text = f"{exchange} read {table} as it was over {seconds:.9g} s before"
                     yield ServiceViolation("stale rows were too old", text)
+
+    def _bounds(self, operation: str) -> dict[str, float]:
+        """Return how old the rows of each table may be when a replica runs a call alone."""
+        machine = self.machine
+        assert machine.program.service is not None
+        free = self.history.free.difference(self.history.escrow)
+        is_before_the_word = not all(map(machine.may_answer_alone, free))
+        if is_before_the_word or machine.may_answer_alone(operation):
+            return machine.stale_tables(operation)
+        is_query = machine.declared[operation].kind == "query"
+        return dict.fromkeys(machine.tables_read(operation) if is_query else (), QUERY_SECONDS)
 
     def _check_answer_is_final(
         self, exchange: ClientCall, answer: RecordedAnswer

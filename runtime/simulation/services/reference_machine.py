@@ -335,6 +335,16 @@ class Machine:
             table: stale[table] for table in self.tables_read(operation) & stale.keys() - {*fresh}
         }
 
+    def may_answer_alone(self, operation: str) -> bool:
+        """Return whether a line of the service lets a replica answer a call without a majority."""
+        assert (service := self.program.service) is not None
+        declared = self.operations[operation]
+        shared = {counter.name for counter in service.counters if counter.escrow}
+        has_word = service.offline or declared.offline or declared.late
+        return bool(
+            has_word or self.stale_tables(operation) or shared & self.tables_read(operation)
+        )
+
     def run(
         self, state: MachineState, call: MachineCall, seen: MachineState | None = None
     ) -> CallOutcome:

@@ -66,9 +66,8 @@ class ReplicaObserver:
         self.machine = machine
         self.nodes = [node for group in groups for node in group]
         service = world.cluster.member(self.nodes[0]).program.service
-        free = service.free if service else ()
-        self._has_rights = bool(service and service.escrow)
-        self.history = ServiceHistory(free=frozenset(free))
+        free, escrow = (service.free, service.escrow) if service else ((), ())
+        self.history = ServiceHistory(free=frozenset(free), escrow=frozenset(escrow))
         self.findings: list[ServiceViolation] = []
         self.asked: dict[str, MachineCall] = {}
         """The calls of clients, by id."""
@@ -177,7 +176,7 @@ class ReplicaObserver:
             self.history.moments.setdefault(position, self._true_time(node))
             tables = self._tables(node)
             self.history.bases.append((node, position - 1, tables))
-            if self._has_rights:
+            if self.history.escrow:
                 self._check_escrow_rights(node, tables)
 
     def _note_setback(self, node: str) -> None:

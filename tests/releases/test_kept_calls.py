@@ -1,0 +1,75 @@
+"""A service of 0.11.0 keeps its free calls, until an edit says which of them stay."""
+
+import shutil
+
+import pytest
+
+from bloomish import BloomishError, NodeUnavailable
+from bloomish.cli.main import run
+from tests.operations.cashbook import until
+from tests.releases.old_folders import recorded_cluster
+from tests.releases.test_repaired_plans import runs_new_rules
+
+pytestmark = pytest.mark.slow
+SERVICE = """
+from bloomish import *
+account, n = variables("account n")
+class Bank(Service):
+    balance = counter(account=str)
+    deposit = operation(account=str, amount=int)
+    statement = query(account=str).returns(balance=int)
+
+    balance.add(account, n) <+ deposit(account, n)
+    statement.answer(n) <= statement(account) & balance(account, n)
+cluster = Cluster(bank=Bank * 3)
+"""
+NODES = ("bank-0", "bank-1", "bank-2")
+
+
+@recorded_cluster("0.11.0", SERVICE, *NODES, settings="# coordinate")
+def deposits(old):
+    with old.nodes(*NODES) as nodes:
+        nodes["bank-0"].ask("deposit", "ada", 5, timeout=60)
+        nodes["bank-0"].decided()
+
+
+def start_all(site):
+    site.start(*NODES)
+    for name in NODES:
+        until(lambda name=name: runs_new_rules(site.nodes[name]))
+
+
+def deposit_alone(site, name):
+    """Return the balance after a deposit at a replica whose peers have just stopped."""
+    node = site.nodes[name]
+    node.ask("statement", "ada", latest=True, timeout=60)
+    site.stop(*(other for other in NODES if other != name))
+    node.ask("deposit", "ada", 1, timeout=2)
+    return node.ask("statement", "ada").rows[0].balance
+
+
+def test_an_unchanged_service_answers_alone_also_after_a_disk_is_replaced(tmp_path):
+    with deposits.site(tmp_path) as site:
+        start_all(site)
+        site.stop("bank-2")
+        shutil.rmtree(site.folder / "bank-2")
+        site.start("bank-2")
+        until(lambda: site.run("members", "replace", "bank-2")[0] == 0)
+        assert deposit_alone(site, "bank-2") == 6
+
+
+def test_the_first_edit_must_choose(tmp_path, capsys):
+    edited = SERVICE.replace("    balance.add", "    notes = table(text=str)\n    balance.add")
+    with deposits.site(tmp_path) as site:
+        start_all(site)
+        site.program.write_text(edited)
+        assert run(["check", str(site.program), "--against", str(site.file)]) == 1
+        assert "a replica answers deposit alone" in capsys.readouterr().out
+        site.stop(*NODES)
+        with pytest.raises(BloomishError, match="declare each with `offline=True`"):
+            site.start("bank-0")
+
+        site.program.write_text(edited.replace("amount=int", "amount=int, ordered=True"))
+        start_all(site)
+        with pytest.raises(NodeUnavailable):
+            deposit_alone(site, "bank-0")
