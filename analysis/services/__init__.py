@@ -17,6 +17,7 @@ Which operations are free:
 The plan and its report:
 
 - `operation_classes.py`, `partitioned_plan.py`: the class of each operation.
+- `offline_calls.py`: which of the free operations and the queries a replica answers alone.
 - `partition_proposal.py`: proposes a partition column, and the edits that keep calls in one group.
 - `plan_lock_file.py`: the plan in a file, so that all replicas agree on it.
 - `report_data.py`: the report as plain data.
