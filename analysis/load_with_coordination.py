@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache
@@ -31,7 +31,6 @@ from bloomish.analysis.plan_gaps import (
     QUESTION,
     is_missing_proof,
     is_question,
-    plan_gaps,
 )
 from bloomish.analysis.precomputed_plan import SPEC, shipped_plan
 from bloomish.analysis.result_cache import cached_json, cached_plan, plan_cache_file, program_key
@@ -169,14 +168,19 @@ def has_applied_saved_plan(target: Target) -> bool:
     return not is_planned_again and read_saved_plan(target.as_written(), target.spec) is not None
 
 
-def require_complete_plan(target: Target, needer: str) -> None:
-    """Raise BloomishError if a plan has a gap that neither a plan file nor its author accepts."""
-    gaps = plan_gaps(target.warnings)
+def unaccepted_gaps(target: Target, gaps: Iterable[str]) -> tuple[str, ...]:
+    """Return those gaps of a target that neither a plan file nor its author accepts."""
+    gaps = tuple(gaps)
     if gaps and target.as_written().accepts_missing_proofs:
         gaps = tuple(filterfalse(is_missing_proof, gaps))
     if gaps and read_saved_plan(target.as_written(), target.spec):  # its choices are the answers
         gaps = () if has_applied_saved_plan(target) else tuple(filterfalse(is_question, gaps))
-    if not gaps:
+    return gaps
+
+
+def require_no_gap(target: Target, needer: str, gaps: Iterable[str]) -> None:
+    """Raise BloomishError if some gaps of a target's plan are not accepted."""
+    if not (gaps := unaccepted_gaps(target, gaps)):
         return
     fix = f"`bloomish coordinate --plan {shlex.quote(target.spec.text)}` shows the whole plan"
     if any(map(is_missing_proof, gaps)):

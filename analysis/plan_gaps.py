@@ -52,12 +52,5 @@ def added_gaps(old: Iterable[str], new: Iterable[str]) -> Iterator[str]:
             yield gap
 
 
-def gap_name(gap: str) -> str:
-    """Return the first source line that a gap names, else its first collection or word."""
-    text = gap.partition("\n")[0].partition(": ")[2]
-    found = re.search(r"[^\s/`(]+:\d+", text) or re.search(r"\w+(\.\w+)+", text)
-    return found[0] if found else text.split()[0]
-
-
 def _without_places(gap: str) -> str:
     return _PLACES.sub("", gap.partition("\n")[0])

@@ -116,6 +116,9 @@ def _failover_loss_warning(role: ir.Role) -> str:
     """Return a warning if a replicated role has tables of the user that a failover empties."""
     program = role.program
     derived = {rule.head for rule in program.rules}
+    derived -= {
+        name for line in program.intents if line.kind == "forgets" for name in line.collections
+    }
     tables = (
         collection
         for collection in program.collections
@@ -134,8 +137,8 @@ def _failover_loss_warning(role: ir.Role) -> str:
     return Diagnostic(
         "lost-at-failover",
         span,
-        f"the role {role.name} is replicated, but a failover empties its tables that are not "
-        f"durable: {', '.join(table.name for table in lost)}",
-        "declare them with `durable=True`, unless the rules can do without their rows after a "
-        "restart",
+        f"the role {role.name} is replicated. If it runs as written, a failover empties its tables "
+        f"that are not durable: {', '.join(table.name for table in lost)}",
+        "declare them with `durable=True`, as a plan does. If the rules can do without their rows "
+        'after a restart, write `assume("forgets", ...)`',
     )

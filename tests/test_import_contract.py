@@ -61,6 +61,7 @@ EXCEPTIONS = {
     ("bloomish/notation/program.py", "bloomish"),
     # A start refuses the plans that `coordinate` refuses after a few runs.
     ("runtime/node/plan_validation.py", "bloomish.runtime.simulation.explore.plan_refutation"),
+    ("runtime/node/plan_validation.py", "bloomish.runtime.simulation.plan_rehearsal"),
     # The members of a replicated node run this program, which no file of the user names.
     ("runtime/node/group/storage_program.py", "bloomish.programs.protocols.keeper"),
 }

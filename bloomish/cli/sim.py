@@ -9,7 +9,6 @@ from typing import Any
 
 import click
 
-from bloomish.analysis.load_with_coordination import load_for_simulation
 from bloomish.cli.options import (
     CONVERGED,
     EVALUATOR,
@@ -32,10 +31,10 @@ from bloomish.runtime.simulation.coverage_report import (
     coverage_data,
     coverage_lines,
 )
+from bloomish.runtime.simulation.plan_rehearsal import rehearsal_of
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.multi_seed_report import run_seeds
 from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME, SimulationSettings
-from bloomish.runtime.simulation.rehearsal.rehearse import Rehearsal, cached_rehearsal
 from bloomish.runtime.simulation.rehearsal.report import rehearsal_data, rehearsal_lines
 from bloomish.runtime.simulation.story.play import play, with_story
 from bloomish.runtime.simulation.story.story import Story, read_story, stories_in
@@ -180,7 +179,9 @@ def sim(
     report["not_as_told"] = list(_story_failures(settings, stories, seeds)) if plays else []
     with showing_progress(None):
         is_planned = cluster.original is not None or cluster.batch is not None
-        rehearsal = _rehearsal_of(target) if is_planned and plays and not feeds else None
+        rehearsal = None
+        if is_planned and plays and not feeds:
+            rehearsal = rehearsal_of(plain := load(target.text), plain.with_default_mode(target))
     report["rehearsal"] = rehearsal_data(rehearsal)
     failed = last.violations or report["not_as_told"] or (rehearsal and rehearsal.difference)
     is_complete = tried.complete and not (report["undecided"] or report["cut_short"])
@@ -195,15 +196,6 @@ def sim(
         records = record_simulation(settings, last.seed, summary.faults)
         write_trace(trace, map(to_line, records))
     return status
-
-
-def _rehearsal_of(spec: TargetSpec) -> Rehearsal | None:
-    """Rehearse the plan that the simulated nodes have run."""
-    from bloomish.analysis.check_pipeline import as_deployment  # late: the prover is slow to import
-
-    plain = load(spec.text)
-    after, _, unwritten = load_for_simulation(plain, plain.with_default_mode(spec))
-    return cached_rehearsal(as_deployment(plain), after, unwritten, spec.mechanism)
 
 
 def _story_files(name: str | None) -> Sequence[Path]:

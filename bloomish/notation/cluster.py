@@ -110,8 +110,8 @@ class Cluster(Displayed):
     def without_proof(self, reason: str) -> Cluster:
         """Return this cluster with your consent to start it although a proof is missing.
 
-        That covers a result that is `not proved`, and a rule that the audit cannot follow.  It
-        covers no question, and no fault that is known.  `reason` is for the reader.
+        That covers a result that is `not proved`, a rule that the audit cannot follow, and a
+        failed rehearsal.  It covers no question and no open need.  `reason` is for the reader.
         """
         if not isinstance(reason, str) or not reason.strip():
             fail(

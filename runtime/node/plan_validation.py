@@ -1,11 +1,12 @@
 """Keeps a node from starting with a plan that `bloomish coordinate` refuses after trying it.
 
-A new cluster does not start while its plan has a gap.  A node of a cluster that exists only warns.
+A new cluster does not start while its plan has a gap, or fails its rehearsal.  Neither does an edit
+that brings such a fault.  An unchanged node only warns.
 """
 
 import logging
 import os
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -20,7 +21,7 @@ from bloomish.analysis.load_with_coordination import (
     has_applied_saved_plan,
     load_target,
     refusals_text,
-    require_complete_plan,
+    require_no_gap,
     take_planner_report,
 )
 from bloomish.analysis.plan_gaps import IS_LAUNCHED, added_gaps, plan_gaps
@@ -29,6 +30,8 @@ from bloomish.analysis.result_cache import cached_message, plan_cache_file
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.cluster_mode import mode_of_peers
+from bloomish.runtime.node.replica.plan_record import recorded_plan, source_digest
+from bloomish.runtime.node.replica.recorded_choices import recorded_gaps
 from bloomish.runtime.store.upgrade import saved_note
 from bloomish.targets.program_loading import Target
 from bloomish.targets.roles_and_nodes import Roles
@@ -67,11 +70,40 @@ def load_validated_target(target: Target) -> Target:
     return target
 
 
+def require_complete_plan(target: Target, needer: str, gaps: Iterable[str] | None = None) -> None:
+    """Raise BloomishError if `coordinate` would give a plan the status 1, and nothing accepts that.
+
+    With `gaps`, the plan's other gaps do not count.
+    """
+    require_no_gap(target, needer, plan_gaps(target.warnings) if gaps is None else gaps)
+    plain = target.uncoordinated
+    if plain is None or plain.accepts_missing_proofs or has_applied_saved_plan(target):
+        return
+    # Late: the simulator is slow to import, and only the first start of a program needs it.
+    from bloomish.runtime.simulation.plan_rehearsal import failure_of_rehearsal
+
+    if failure := failure_of_rehearsal(plain, target.spec):
+        raise BloomishError(
+            f"{needer} needs a plan that passes its rehearsal\n{failure}",
+            fix='to accept the difference, write `Cluster(...).without_proof("the reason")`',
+        )
+
+
 async def require_plan_or_cluster(
-    file: ClusterFile, name: str, data: Path | None, declared: Roles
+    file: ClusterFile, name: str, data: Path | None, declared: Roles, gaps: Sequence[str]
 ) -> None:
-    """Raise if a node would begin a new cluster whose plan has a gap, or is for other nodes."""
-    if IS_LAUNCHED in os.environ or (data and saved_note(data / f"{name}.sqlite", "format")):
+    """Raise if a node would begin a new cluster, or take an edit, with a plan that is not complete.
+
+    `gaps` are those of the plan that the node would run.  An edit may keep the stored ones.
+    """
+    if data and saved_note(store := data / f"{name}.sqlite", "format"):
+        target = declared.target
+        record = recorded_plan(store) if target.spec.coordinate else None
+        if record and record.source != source_digest(target.as_written()):
+            known = (*plan_gaps(record.warnings), *(recorded_gaps(store) or ()))
+            require_complete_plan(target, "an edit", added_gaps(known, gaps))
+        return
+    if IS_LAUNCHED in os.environ:
         return
     try:
         require_complete_plan(declared.target, "a new cluster")

@@ -583,7 +583,7 @@ async def run_until_stopped(
     # Load the program only once, because somebody may replace its files while the node runs.
     declared, newest = program or load_node_program(file, name, options.data)
     if not options.has_cluster_plan:
-        await require_plan_or_cluster(file, name, options.data, declared)
+        await require_plan_or_cluster(file, name, options.data, declared, newest.gaps or ())
         warn_of_gaps(name, newest.gaps or ())
         for line in mechanism_lines([(newest.hosted or newest).program]):
             logging.getLogger("bloomish.coordination").info("%s", line)

@@ -19,8 +19,12 @@ from bloomish import ir
 from bloomish.analysis.coordination.editing.steps import steps_of
 from bloomish.analysis.coordination.plan.saved_plan import places_of
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
-from bloomish.analysis.load_with_coordination import load_target, load_with_stored_plan
-from bloomish.analysis.plan_gaps import added_gaps, gap_name, plan_gaps
+from bloomish.analysis.load_with_coordination import (
+    load_target,
+    load_with_stored_plan,
+    unaccepted_gaps,
+)
+from bloomish.analysis.plan_gaps import added_gaps, plan_gaps
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.ir.migrations import all_migration_names, new_migrations, retired_migration_names
 from bloomish.ir.operation_signatures import unrecognised_retries
@@ -114,7 +118,7 @@ from bloomish.version import __version__
 
 OWN = (f"{SERVING}.", *(table.name for table in TABLES))
 """The name prefixes of bloomish's own tables."""
-ACCEPTABLE = ("clients", "tasks", "violations", "gaps")
+ACCEPTABLE = ("clients", "tasks", "violations")
 """The kinds of findings that do not rule out an upgrade, if they are accepted."""
 
 
@@ -179,7 +183,7 @@ class UpgradePreview:
     def finding_names(self) -> list[str]:
         """Return the names of the findings that can be accepted, such as `clients:pay`."""
         names = (
-            f"{kind}:{_finding_subject(kind, line)}"
+            f"{kind}:{_finding_subject(line)}"
             for kind in ACCEPTABLE
             for line in getattr(self, kind)
         )
@@ -194,7 +198,7 @@ class UpgradePreview:
                 fix=f"write one of {', '.join(ACCEPTABLE)}, a colon and a name: `clients:pay`",
             )
         lines = getattr(self, kind)
-        for line in [line for line in lines if _finding_subject(kind, line) == subject]:
+        for line in [line for line in lines if _finding_subject(line) == subject]:
             self.accepted.append(f"{kind}: {line}")
             if isinstance(lines, Counter):
                 del lines[line]
@@ -202,9 +206,7 @@ class UpgradePreview:
                 lines.remove(line)
 
 
-def _finding_subject(kind: str, line: str) -> str:
-    if kind == "gaps":
-        return gap_name(line)
+def _finding_subject(line: str) -> str:
     return line.removeprefix("the answer of ").partition(" ")[0]
 
 
@@ -214,7 +216,7 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
     path = Path(old)
     if target.coordinate is None:
         target = _in_coming_mode(target, path)
-    new = _versions_of(load_target(target))
+    new = _versions_of(coming := load_target(target))
     sources = {role: version.program for role, version in new.items()}
     if target.coordinate and not any(program.service for program in sources.values()):
         sources = {role.name: role.program for role in target_roles(load(target.text)).roles}
@@ -264,6 +266,7 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
                         _try_upgrade(found, program, version, opened.tables() or {})
             except StoreError as fault:
                 raise BloomishError(str(fault).replace(str(store), old)) from fault
+    found.gaps = [*unaccepted_gaps(coming, found.gaps)]
     _extend_unique(found.new_channels, map(str, channels))
     order = restart_order(channels)
     found.restart_order = order or []

@@ -1,14 +1,15 @@
-"""Nodes warn of the gaps of their plan, and `check --against` objects to new ones."""
+"""Nodes warn of the gaps of their plan.  They object to new ones, and so does `check --against`."""
 
 import asyncio
 import json
 
 import pytest
 
-from bloomish import ir, join
+from bloomish import BloomishError, ir, join
 from bloomish.analysis.audit.required_guarantees import NotUnderstood
-from bloomish.analysis.plan_gaps import added_gaps, gap_name, is_missing_proof, plan_gaps
+from bloomish.analysis.plan_gaps import added_gaps, is_missing_proof, plan_gaps
 from bloomish.cli.main import run
+from bloomish.runtime.node import plan_validation
 from tests.analysis.audit.test_audit import LIKES
 from tests.releases.test_stored_plans import file_for
 
@@ -26,7 +27,7 @@ def test_a_gap_is_not_new_because_it_has_moved():
 
 def test_each_missing_proof_is_a_gap_and_a_cost_is_none():
     warnings = ["WARNING: slow", "WARNING: even with `--coordinate`, these are not proved: s.a, b"]
-    assert [*map(gap_name, plan_gaps(warnings))] == ["s.a", "b"]
+    assert plan_gaps(warnings) == ("not proved: s.a", "not proved: b")
 
 
 @pytest.mark.slow
@@ -52,10 +53,25 @@ def test_only_a_new_gap_makes_an_upgrade_unsafe(tmp_path, capsys, caplog, was_op
     gaps = json.loads(capsys.readouterr().out)["gaps"]
     kinds = [gap.partition(":")[0] for gap in gaps]
     assert kinds == ([] if was_open else ["broken guarantee", "open need"]), gaps
-    run(command)
-    accepting = "--accept gaps:server.likes --accept gaps:new.py:10"
-    assert (accepting in capsys.readouterr().out) != was_open
-    assert run([*command, *accepting.split()]) == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("was_open", [False, True], ids=["new need", "old need"])
+def test_a_node_refuses_an_edit_that_adds_a_gap(tmp_path, monkeypatch, was_open):
+    def start(source):
+        file = file_for(source, ["server-0", "server-1", "phone-0"], tmp_path)
+        with join(file, name="server-0", data=tmp_path) as node:
+            return node.contents("likes")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(plan_validation, "require_complete_plan", lambda *_: None)
+        start(LIKES if was_open else SOUND)
+    if was_open:
+        assert start(LONGER) == []
+    else:
+        with pytest.raises(BloomishError, match=f"(?s)an edit needs a complete plan.*{NEED}"):
+            start(LONGER)
+        assert start(SOUND) == []
 
 
 def test_an_audit_that_gives_up_is_a_missing_proof():

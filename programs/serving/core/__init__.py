@@ -23,7 +23,7 @@
 | `history.py` | remembers past versions, and notices a migration that this one lacks |
 | `hidden.py` | keeps the tables and columns that a rollback has hidden |
 | `stale_reads.py` | knows the age of the replica's rows, and bounds that of stale tables |
-| `fresh_queries.py` | lets a query wait until the rows are recent; `offline` queries do not need it |
+| `fresh_queries.py` | lets a query wait until the rows are recent, unless it is `offline` |
 | `stored_bounds.py` | lets such a bound survive a restart; only services that ask for it have it |
 | `feeds.py` | keeps the changes of tables for clients; only services with a feed have it |
 | `validation.py` | remembers the invariants that hold; only if many rows can give one violation |

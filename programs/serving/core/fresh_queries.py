@@ -1,4 +1,4 @@
-"""Lets a query see only rows that are at most ten seconds old, unless its author has asked for less.
+"""Lets a query see only rows that are at most ten seconds old, unless its author asks for less.
 
 This uses the barriers of `stale_reads.py`. But a replica sends one only when it is asked, so an
 idle log stays idle. A query after a pause waits for that barrier. While queries keep coming, the

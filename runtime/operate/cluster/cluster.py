@@ -26,7 +26,6 @@ from bloomish.analysis.load_with_coordination import (
     CannotBeCoordinated,
     load_target,
     missing_coordination_warning,
-    require_complete_plan,
 )
 from bloomish.ir.errors import BloomishError
 from bloomish.output_files import PRIVATE, replace_file, resolve_links
@@ -37,7 +36,7 @@ from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.group.storage_program import LOG
-from bloomish.runtime.node.plan_validation import load_validated_target
+from bloomish.runtime.node.plan_validation import load_validated_target, require_complete_plan
 from bloomish.runtime.node.replica.cluster_mode import mode_of_stores
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.plan_record import recorded_target

@@ -9,11 +9,11 @@ from pathlib import Path
 from secrets import token_hex
 from tempfile import TemporaryDirectory
 
-from bloomish.analysis.load_with_coordination import load_target, require_complete_plan
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.storage_program import hosted_version, require_replicable
-from bloomish.runtime.node.plan_validation import load_validated_target
+from bloomish.runtime.node.plan_validation import load_validated_target, require_complete_plan
 from bloomish.runtime.node.replica.adopted_plan import node_version
 from bloomish.runtime.node.replica.inserted_mechanisms import seal_wiring
 from bloomish.runtime.node.replica.log_discovery import log_prefixes

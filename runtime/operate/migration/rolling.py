@@ -8,9 +8,9 @@ from contextlib import closing
 from pathlib import Path
 
 from bloomish import ir
-from bloomish.analysis.load_with_coordination import require_complete_plan
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.plan_validation import require_complete_plan
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     commit_paths,
     queue_paths,

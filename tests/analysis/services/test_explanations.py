@@ -29,7 +29,7 @@ def fee(amount: int) -> int:
     return 0
 
 
-class Bank(Service):
+class Bank(Service, offline=True):
     balance = counter(account=str)
     overdrawn = invariant(account=str)
     deposit = operation(account=str, amount=int)

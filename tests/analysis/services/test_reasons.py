@@ -141,7 +141,7 @@ from bloomish import *
 
 n, p, t, u = variables("n p t u")
 
-class Wiki(Service):
+class Wiki(Service, offline=True):
     writers = table(user=str)
     pages = table(page=Key(str), text=str, locked=bool)
     tagged = table(page=str)
@@ -236,29 +236,29 @@ def expenses(folder, name, old="", new=""):
 
 def test_only_a_table_that_grants_access_should_be_stale_and_the_price_is_named(tmp_path):
     fresh = expenses(tmp_path, "fresh_expenses")
-    (warning,) = revocation_warnings(fresh, {"leave", "add"})
+    (warning,) = revocation_warnings(fresh, {"leave", "add", "show"})
     assert (
         "`members = table(...).stale(seconds=10)`. A replica that is cut off then stops" in warning
     )
     assert warning.endswith("all calls of leave are then ordered")
-    assert "ordered" not in next(revocation_warnings(fresh, {"add"}))
+    assert "ordered" not in next(revocation_warnings(fresh, {"add", "show"}))
     bound = ("user=str)\n    expenses", "user=str).stale(seconds=10)\n    expenses")
-    assert not [*revocation_warnings(expenses(tmp_path, "stale_expenses", *bound), set())]
+    assert not [*revocation_warnings(expenses(tmp_path, "stale_expenses", *bound), {"show"})]
     compared = ("notin(visible(id_, caller(), _))", "visits(user, _) & (user != caller())")
-    (warning,) = revocation_warnings(expenses(tmp_path, "compared_expenses", *compared), set())
+    (warning,) = revocation_warnings(expenses(tmp_path, "compared_expenses", *compared), {"show"})
     assert "the table visits" in warning
 
 
 @pytest.mark.filterwarnings("ignore::bloomish.ProgramWarning")
 def test_a_table_that_only_grows_is_told_why_and_a_comment_at_the_rule_answers(tmp_path):
-    (warning,) = revocation_warnings(expenses(tmp_path, "shrinking_expenses"), set())
+    (warning,) = revocation_warnings(expenses(tmp_path, "shrinking_expenses"), {"show"})
     assert "No rule deletes" not in warning
     lookup = "notin(visible(id_, caller(), _))"
     growing = "notin(visits(caller(), _))"
-    (warning,) = revocation_warnings(expenses(tmp_path, "growing", lookup, growing), set())
+    (warning,) = revocation_warnings(expenses(tmp_path, "growing", lookup, growing), {"show"})
     assert "No rule deletes from visits, but `bloomish exec` or a migration" in warning
     answered = f"{growing}  # bloomish: ignore[unbounded-revocation]"
-    assert not [*revocation_warnings(expenses(tmp_path, "answered", lookup, answered), set())]
+    assert not [*revocation_warnings(expenses(tmp_path, "answered", lookup, answered), {"show"})]
 
 
 def test_a_reason_names_a_stamp_only_if_the_operation_reads_it(tmp_path):

@@ -11,7 +11,7 @@ from bloomish import *
 
 page, room = variables("page room")
 
-class Wiki(Service):
+class Wiki(Service, offline=True):
     members = table(room=str, user=str){members}
     banned = table(room=str, user=str)
     pages = table(room=str, page=str)

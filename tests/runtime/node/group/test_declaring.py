@@ -79,7 +79,7 @@ def test_a_role_with_a_log_is_refused_and_check_warns_of_tables_in_memory(tmp_pa
     text = (file := tmp_path / "forgetful.py").read_text()
     file.write_text(text.replace(", durable=True", ""))
     run(["check", str(file)])
-    assert "a failover empties its tables that are not durable: values" in " ".join(
+    assert "as written, a failover empties its tables that are not durable: values" in " ".join(
         "".join(capsys.readouterr()).split()
     )
 

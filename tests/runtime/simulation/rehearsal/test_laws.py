@@ -14,8 +14,8 @@ import pytest
 from bloomish import coordinate
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.cli import coordinate as coordinate_command
-from bloomish.cli import sim as sim_command
 from bloomish.cli.main import run
+from bloomish.runtime.simulation import plan_rehearsal
 from bloomish.runtime.simulation import rehearsal as package
 from bloomish.runtime.simulation.rehearsal.rehearse import rehearse
 from tests.ordinary.composition import composed
@@ -225,7 +225,7 @@ def test_components_that_share_a_role_are_rehearsed_together():
     ("module", "words"),
     [
         (coordinate_command, ["coordinate", "--plan"]),
-        (sim_command, ["sim", "--coordinate", "--seeds=1"]),
+        (plan_rehearsal, ["sim", "--coordinate", "--seeds=1"]),
     ],
     ids=["coordinate", "sim"],
 )
@@ -244,6 +244,24 @@ def test_a_difference_fails_the_command_and_shows_its_inserts(module, words, mon
     assert run([*command, "--format", "json"]) == 1
     data = json.loads(capsys.readouterr().out)
     assert data["status"] == 1 and data["rehearsal"]["difference"]["law"] == "calm"
+
+
+@pytest.mark.slow
+def test_a_difference_stops_a_new_cluster_until_it_is_accepted(tmp_path, monkeypatch, capsys):
+    _, _, before, after = HARMFUL["a write is missing"]
+    monkeypatch.setattr(
+        plan_rehearsal,
+        "cached_rehearsal",
+        lambda *_: rehearse(deployment(*before), durable(*after)),
+    )
+    (file := tmp_path / "store.py").write_text("from bloomish.programs.kvs import cluster\n")
+    command = ["run", str(file), "--in-memory", "--for", "0.1"]
+    assert run(command) == 2
+    assert "needs a plan that passes its rehearsal\nREHEARSAL FAILED" in capsys.readouterr().err
+    (file := tmp_path / "accepted.py").write_text(
+        "from bloomish.programs import kvs\ncluster = kvs.cluster.without_proof('tested')\n"
+    )
+    assert run([command[0], str(file), *command[2:]]) == 0
 
 
 def test_the_rehearsal_imports_no_planner_audit_or_judge():
