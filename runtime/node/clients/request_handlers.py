@@ -104,6 +104,7 @@ from bloomish.runtime.node.status.traffic_counters import TrafficCounters
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.lifecycle import Lifecycle
+from bloomish.runtime.node.step.rows_after_end import outputs_after_end
 from bloomish.runtime.node.step.tick_loop import TickLoop
 
 WATCHABLE = ("output", "invariant")
@@ -199,8 +200,9 @@ class ClientRequests:
         self._loop = loop
         self._commits = commits
         self._is_traced = observer.recorder is not None
-        self._late_outputs = late_row_outputs(program)
-        self.observed = {*observer.outputs, *self._late_outputs.values()}
+        timed = late_row_outputs(program)
+        self._late_outputs = [*timed.items(), *outputs_after_end(program).items()]
+        self.observed = {*observer.outputs, *(output for _, output in self._late_outputs)}
         """The outputs whose rows Python reads, whether or not a client watches them."""
         self._description = ProgramDescription(program)
         self._early: list[tuple[ClientConnection, tuple[Any, ...]]] = []
@@ -221,7 +223,7 @@ class ClientRequests:
         self._watch_counts = Counter[ClientConnection]()
         self._inserts: list[_PendingInsert] = []
         """Inserts to answer after the next tick."""
-        self._turns = InsertTurns(program, values, self._late_outputs)
+        self._turns = InsertTurns(program, values, timed)
         self._gathering_end: float | None = None
         """While the ticks of pipelined inserts wait for their commit: when no more may follow."""
         self._postponed: deque[tuple[ClientConnection, tuple[Any, ...]]] = deque()
@@ -909,9 +911,9 @@ class ClientRequests:
     ) -> dict[str, dict[Row, str]]:
         """Return, by input, the rows that were late or have made a tick fail, with the reasons."""
         reasons: dict[str, dict[Row, str]] = {}
-        for input, output in self._late_outputs.items():
+        for input, output in self._late_outputs:
             if late := [row for tick in ticks for row in tick.events.get(output, ())]:
-                reasons[input] = dict.fromkeys(late, BEHIND)
+                reasons.setdefault(input, {}).update(dict.fromkeys(late, BEHIND))
         for entry in rejected:
             reasons.setdefault(entry.collection, {})[entry.row] = entry.reason
         return reasons

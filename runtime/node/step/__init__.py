@@ -6,6 +6,7 @@ The decisions, without I/O.  The simulator runs these, too:
 - `runtime_rules.py`: the rules that a node adds to its program.
 - `durable_delivery.py`: delivers each message of a durable channel exactly once.
 - `growth_limits.py`: refuses an insert that makes a value too large to be sent or stored.
+- `rows_after_end.py`: finds the inserted rows that come after the end of a seal.
 - `unreadable_messages.py`: holds back those that do not fit the program of their receiver.
 
 If a tick fails, the core hands it to `node/recovery`.

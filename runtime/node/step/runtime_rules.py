@@ -18,6 +18,7 @@ from bloomish.runtime.node.replica.sender_sessions import add_session_inputs, ad
 from bloomish.runtime.node.replica.snapshot_sender import send_snapshots_in_blocks
 from bloomish.runtime.node.replica.version_jumps import add_jump_rules
 from bloomish.runtime.node.replica.version_withdrawal import add_withdrawal_rules
+from bloomish.runtime.node.step.rows_after_end import add_rules_for_rows_after_end
 
 FOLDED_PORTIONS = 4
 """A fold takes at most as many waiting rows as this many portions of the queue have."""
@@ -36,6 +37,7 @@ def add_runtime_rules(program: ir.Program, folds: bool = True) -> tuple[ir.Progr
         add_file_snapshot_rules(send_snapshots_in_blocks(bind_rosters_to_members(program)))
     )
     program = add_retention_rules(add_pause_rules(add_admission_rules(add_jump_rules(program))))
+    program = add_rules_for_rows_after_end(program, planned)
     program, recovery = add_recovery_rules(program, is_recorded=not folds)
     if folds and ORDER in inserted_paths(planned):
         # Only this case imports the analysis of streams, which keeps the start of a node short.

@@ -51,6 +51,57 @@ async def test_a_late_row_raises_and_the_rest_of_its_batch_counts(tmp_path):
         assert await minutes.take(1) == [(1, 5)]
 
 
+JOBS = """\
+from bloomish import *
+from bloomish import _
+
+job, node, text = variables("job node text")
+
+
+class Wire(Program):
+    word = channel(to=Address, job=str, text=str)
+
+
+class Mapper(Wire):
+    reducers = roster("reducer")
+    line = input(job=str, number=int, text=str)
+    kept = {kind}(job=str, text=str)
+    kept(job, text) <= line(job, _, text)
+    Wire.word(node, job, text + "!") <~ kept(job, text) & reducers(node)
+
+
+class Reducer(Wire):
+    seen = table(job=str, text=str)
+    total = output(job=str, words=int, final=True)
+    seen(job, text) <= Wire.word(_, job, text)
+    total(job, count()) <= seen(job, _)
+
+
+cluster = Cluster(mapper=Mapper, reducer=Reducer)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["scratch", "table"])
+@async_test
+async def test_a_row_after_the_end_of_a_seal_raises_and_the_rest_counts(tmp_path, kind):
+    (file := tmp_path / f"jobs_{kind}.py").write_text(JOBS.format(kind=kind))
+    async with (
+        launch(str(file)) as cluster,
+        cluster.connect("mapper-0") as mapper,
+        cluster.connect("reducer-0") as reducer,
+    ):
+        totals = await reducer.watch("total")
+        await mapper.insert("line", [("a", 1, "x")])
+        await mapper.insert("seal.end", [("a",)])
+        for number, text in enumerate("yz", 2):
+            with pytest.raises(RowsRejected) as raised:
+                await mapper.insert("line", [("a", number, text), ("b", number, text)])
+            assert raised.value.rows == ((("a", number, text), BEHIND),)
+        await mapper.insert("seal.end", [("b",)])
+        assert sorted(await totals.take(2)) == [("a", 1), ("b", 2)]
+
+
 def test_a_feed_reports_only_the_rows_that_were_not_late():
     late, failing = ((1,), BEHIND), ((2,), "division by zero")
     assert without_late_rows(RowsRejected(300, [late] * 100)) is None
