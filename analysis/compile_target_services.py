@@ -1,6 +1,5 @@
 """Compile the services of a target to the programs that their replicas run."""
 
-from collections.abc import Set
 from dataclasses import replace
 
 from bloomish import ir
@@ -30,7 +29,7 @@ def with_compiled_services(target: Target) -> Target:
             f"{target.spec.text}: `--coordinate` cannot change a cluster that has a service",
             fix="run the service in a cluster of its own; it needs no `--coordinate`",
         )
-    kept = target.spec.kept_services
+    kept = target.spec.kept_service
     if target.cluster is not None:
         deployment = target.cluster.deployment
         externals = target.cluster.externals
@@ -57,10 +56,10 @@ def with_compiled_services(target: Target) -> Target:
     return replace(target_for_cluster(target.spec, cluster), diagnostics=target.diagnostics)
 
 
-def _programs_by_role(service: Compiled, role: str, kept: Set[str]) -> dict[str, Compiled]:
+def _programs_by_role(service: Compiled, role: str, kept: str) -> dict[str, Compiled]:
     """Map each role to the program that it runs, compiling `service` if it is a service.
 
-    Only a partitioned service gives more than one role.  `kept` is `TargetSpec.kept_services`.
+    Only a partitioned service gives more than one role.  `kept` is `TargetSpec.kept_service`.
     """
     if service.program.service is None or not is_uncompiled_service(service.program):
         return {role: service}
@@ -69,7 +68,7 @@ def _programs_by_role(service: Compiled, role: str, kept: Set[str]) -> dict[str,
 
     plan = plan_service(service)
     free = plan.free
-    if service_rules_digest(service.program) not in kept:
+    if service_rules_digest(service.program) != kept:
         free = free.difference(kept_calls(Written(service.program), free))
 
     def compile_programs() -> dict[str, ir.Program]:

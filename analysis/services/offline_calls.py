@@ -44,15 +44,15 @@ def bounded_queries(service: Written, free: Set[str]) -> list[str]:
 
 
 def _kept_calls_of(program: ir.Program) -> list[str]:
-    """Return the `kept_calls` of a compiled service, or of its source with the free calls noted."""
-    if (service := program.service) is None:
+    """Return the `kept_calls` of a compiled service."""
+    if (service := program.service) is None or service.source is None:
         return []
-    return kept_calls(Written(service.source or program), {*service.free} - {*service.escrow})
+    return kept_calls(Written(service.source), {*service.free} - {*service.escrow})
 
 
-def kept_rules(program: ir.Program | None) -> frozenset[str]:
-    """Return the digest of a stored service's rules if it keeps calls, and else no digest."""
-    return frozenset([service_rules_digest(program)] if program and _kept_calls_of(program) else [])
+def has_kept_calls(program: ir.Program) -> bool:
+    """Return whether a program is a compiled service that keeps calls."""
+    return bool(_kept_calls_of(program))
 
 
 def unchosen_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:

@@ -29,6 +29,8 @@ from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.standalone_store import is_member_store
+from bloomish.runtime.node.replica.node_plan import with_kept_calls
+from bloomish.runtime.node.replica.recorded_choices import recorded_program
 from bloomish.runtime.node.safety_checks.group_0_history import RESTORE_GROUPS
 from bloomish.runtime.node.safety_checks.group_generations import no_backup_fix
 from bloomish.runtime.operate.backup import BackupReplicas, ReplicaGroup, has_one_log
@@ -275,6 +277,7 @@ def restore(
     source = _backup_to_restore(resolve_links(backup), until, before)
     copy = source if isinstance(source, Path) else source.folder.require_file(source.copy)
     file = with_mode_of_backup(ClusterFile.read(cluster_file), copy)
+    file = with_kept_calls(file, recorded_program(copy))
     others = [
         _backup_to_restore(path, until if path.is_dir() else None, None)
         for path in map(resolve_links, other_stores)
@@ -505,6 +508,9 @@ def _destination_stores(
         stores = {name: Path(data.replace("{node}", name), f"{name}.sqlite") for name in names}
         yield stores, show
         return
+    if file.spec.kept_service:  # an empty replica learns that only from its store
+        unkept = replace(file, spec=replace(file.spec, kept_service=""))
+        replicas = BackupReplicas.from_cluster_file(unkept)
     with ProgressLine() as line:
         versions = {name: group.version.name for group in replicas.groups for name in group.names}
         asyncio.run(require_waiting_replicas(file, versions, node_timeout(TIMEOUT), line))

@@ -19,8 +19,8 @@ class TargetSpec:
     coordinate: bool | None = False
     mechanism: str = ""
     shards: int = 1
-    kept_services: frozenset[str] = field(default=frozenset(), repr=False)
-    """The digests of the stored services that keep their free calls without the word `offline`."""
+    kept_service: str = field(default="", repr=False)
+    """The digest of a stored service that keeps its free calls without the word `offline`."""
 
     def __post_init__(self) -> None:
         if not (self.mechanism or self.shards != 1):

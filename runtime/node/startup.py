@@ -19,7 +19,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from secrets import token_hex
 from typing import TYPE_CHECKING, cast
@@ -81,7 +81,7 @@ from bloomish.runtime.node.replica.log_discovery import (
     needs_founding,
 )
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
-from bloomish.runtime.node.replica.node_plan import load_node_program, replay
+from bloomish.runtime.node.replica.node_plan import load_node_program, load_with_kept_calls, replay
 from bloomish.runtime.node.replica.plan_record import record_plan
 from bloomish.runtime.node.replica.program_versions import (
     Version,
@@ -628,6 +628,15 @@ async def run_until_stopped(
             require_no_group(options.data, name, declared.process_names)
     own_store = options.data and options.data / f"{name}.sqlite"
     errors = [] if options.is_drained else tolerated_errors(declared, role, own_store)
+    kept_versions: dict[str, tuple[Roles, Version]] = {}
+
+    @cache
+    def can_load(version: str) -> bool:
+        found = load_with_kept_calls(file, name, newest) if version != newest.name else None
+        if found and found[1].name == version:
+            kept_versions[version] = found
+        return version in kept_versions
+
     handover = UpgradeHandover()
     stopped = asyncio.Event()
     begun: Callable[[], object] = tuple
@@ -648,6 +657,7 @@ async def run_until_stopped(
             node.transport.context.errors = [f"{one}\n{one.how_to_ignore}" for one in errors]
             if isinstance(node.upkeep.store, Store):
                 note_errors(node.upkeep.store, errors)
+            node.observer.can_load = can_load
             empty = node.evaluator.snapshot()
             starts(node)
             member = None
@@ -677,13 +687,13 @@ async def run_until_stopped(
                 await node.close(LAST_WORDS)
                 node.waiting.install_restored_store(group)
                 node.log.info("this node starts with the store of a restore")
-                if newest.planned is not None:  # that store may keep another plan, or mode
+                if newest.planned or newest.program.service:  # that store may keep other rules
                     if file.has_default_mode:
                         unstated = replace(file, spec=replace(file.spec, coordinate=None))
                         file = await with_mode_of_node(unstated, name, options.data)
                     program = load_node_program(file, name, options.data)
                     is_same = program[1].name == newest.name and program[1].kept == newest.kept
-                    if not (is_same and file.spec.coordinate):
+                    if not (is_same and (file.spec.coordinate or newest.program.service)):
                         break
                 handover = UpgradeHandover()
                 continue
@@ -705,6 +715,10 @@ async def run_until_stopped(
             )
             if not goes_on:
                 return node.stopped or ""
+            if node.next_version in kept_versions:
+                node.log.info("this replica keeps the free calls of its service, like the others")
+                program = kept_versions[node.next_version]
+                break
             node.log.info("all replicas switch to another version of the program")
             options = replace(options, version=node.next_version)
             handover = handover if keeps_store else UpgradeHandover(tail=handover.tail)

@@ -25,6 +25,7 @@ from bloomish.analysis.load_with_coordination import (
     unaccepted_gaps,
 )
 from bloomish.analysis.plan_gaps import added_gaps, plan_gaps
+from bloomish.analysis.services.offline_calls import has_kept_calls
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.ir.migrations import all_migration_names, new_migrations, retired_migration_names
 from bloomish.ir.operation_signatures import unrecognised_retries
@@ -54,6 +55,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     stored_mechanisms,
     transaction_parts,
 )
+from bloomish.runtime.node.replica.node_plan import with_kept_calls
 from bloomish.runtime.node.replica.plan_record import recorded_plan
 from bloomish.runtime.node.replica.program_versions import (
     OURS,
@@ -246,6 +248,9 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
             if program is None:
                 raise BloomishError(f"{old} is damaged, or too old to name its program")
             node = saved_note(store, "node")
+            if has_kept_calls(program):
+                keeping = with_kept_calls(ClusterFile(target, {}), program)
+                new = _versions_of(load_target(keeping.spec))
             version = _successor_version(role_name(node), new, old)
             noted = recorded_choices(store)
             if record := recorded_plan(copy):

@@ -10,7 +10,7 @@ import psutil
 from bloomish import Cluster, Key, Service, operation, table
 
 
-class Guests(Service):
+class Guests(Service, offline=True):
     guests = table(guest=Key(int), name=str)
     visitors = table(guest=int)
     register = operation(guest=int, name=str)

@@ -99,7 +99,7 @@ def whole(number: float) -> int:
 @function
 def parsed(text: str) -> int:
     return int(text)
-class Ledger(Service):
+class Ledger(Service, offline=True):
 """
 
 CHANGES: dict[str, Callable[[Ledger], Ledger]] = {

@@ -5,7 +5,7 @@ from bloomish import Cluster, Service, operation, table, variables
 (word,) = variables("word")
 
 
-class Notes(Service):
+class Notes(Service, offline=True):
     notes = table(word=str)
     claimed = table(word=str)
     note = operation(word=str)

@@ -1,11 +1,13 @@
 """A service of 0.11.0 keeps its free calls, until an edit says which of them stay."""
 
 import shutil
+from functools import partial
 
 import pytest
 
 from bloomish import BloomishError, NodeUnavailable
 from bloomish.cli.main import run
+from bloomish.runtime.node.startup import NodeOptions
 from tests.operations.cashbook import until
 from tests.releases.old_folders import recorded_cluster
 from tests.releases.test_repaired_plans import runs_new_rules
@@ -51,10 +53,29 @@ def deposit_alone(site, name):
 def test_an_unchanged_service_answers_alone_also_after_a_disk_is_replaced(tmp_path):
     with deposits.site(tmp_path) as site:
         start_all(site)
-        site.stop("bank-2")
+        site.stop(*NODES)
         shutil.rmtree(site.folder / "bank-2")
-        site.start("bank-2")
+        site.start(*reversed(NODES))
         until(lambda: site.run("members", "replace", "bank-2")[0] == 0)
+        assert deposit_alone(site, "bank-2") == 6
+
+
+@pytest.mark.parametrize("sends", [False, True], ids=["folders", "sent"])
+def test_an_unchanged_service_answers_alone_after_a_restore(tmp_path, monkeypatch, sends):
+    with deposits.site(tmp_path) as site:
+        start_all(site)
+        assert site.run("backup", tmp_path / "bank.backup")[0] == 0
+        site.stop(*NODES)
+        for name in NODES:
+            shutil.rmtree(site.folder / name)
+        if sends:
+            waiting = partial(NodeOptions, waits_for_founding=True)
+            monkeypatch.setattr("bloomish.runtime.node.startup.NodeOptions", waiting)
+            site.start(*NODES)
+        target = ["--send"] if sends else ["--data", site.folder / "{node}"]
+        status, said = site.run("restore", tmp_path / "bank.backup", *target)
+        assert status == 0, said
+        site.start(*() if sends else NODES)
         assert deposit_alone(site, "bank-2") == 6
 
 
@@ -62,6 +83,8 @@ def test_the_first_edit_must_choose(tmp_path, capsys):
     edited = SERVICE.replace("    balance.add", "    notes = table(text=str)\n    balance.add")
     with deposits.site(tmp_path) as site:
         start_all(site)
+        assert run(["check", str(site.program), "--against", str(site.file)]) == 0
+        assert "deposit" not in capsys.readouterr().out
         site.program.write_text(edited)
         assert run(["check", str(site.program), "--against", str(site.file)]) == 1
         assert "a replica answers deposit alone" in capsys.readouterr().out

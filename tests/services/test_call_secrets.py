@@ -56,13 +56,13 @@ def test_a_service_that_reads_no_secret_declares_none():
 def test_a_query_has_no_secret_and_a_secret_chooses_no_group():
     with pytest.raises(ProgramError, match="a query has no secret"):
 
-        class Asking(Service):
+        class Asking(Service, offline=True):
             ask = query().returns(code=str)
             ask.answer(code) <= ask.secret(code)
 
     with pytest.raises(ProgramError, match="does not follow from the arguments"):
 
-        class Routed(Service):
+        class Routed(Service, offline=True):
             partition(by="code", groups=2)
             codes = table(code=Key(str), n=int)
             make = operation()

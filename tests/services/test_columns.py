@@ -55,7 +55,7 @@ class State(Enum):
 
 
 # fmt: off
-class Cells(Service):
+class Cells(Service, offline=True):
     t = table(k=Key(int), a=int, b=Default(int, 7))
     put = operation(k=int, a=int)
     drop = operation(k=int)
@@ -80,7 +80,7 @@ class Cells(Service):
     rows.answer <= t
 
 
-class Issues(Service):
+class Issues(Service, offline=True):
     issues = table(
         id=Key(str), title=str, state=Default(State, State.OPEN), pinned=Default(bool, False),
         at=Default(float, 0.0),
@@ -234,7 +234,7 @@ def test_replicas_that_are_cut_off_set_different_columns_of_one_row():
 
 @pytest.mark.slow
 def test_a_commit_sets_columns_in_several_groups():
-    class Split(Service):
+    class Split(Service, offline=True):
         partition(by="k", groups=2)
         t = table(k=Key(int), a=Decimal, b=str)
         put = operation(k=int)
@@ -269,7 +269,7 @@ def test_a_set_is_stored_and_shown_as_one():
 
 def test_a_set_is_another_version_than_the_copy_of_a_row():
     def service(is_set):
-        class One(Service):
+        class One(Service, offline=True):
             t = table(k=Key(int), a=int, b=int)
             f = operation(k=int)
             if is_set:
@@ -283,7 +283,7 @@ def test_a_set_is_another_version_than_the_copy_of_a_row():
 
 
 def test_a_set_may_count_no_rows():
-    class Counted(Service):
+    class Counted(Service, offline=True):
         t = table(k=Key(int), a=int, b=int)
         parts = table(k=int, j=int)
         recount = operation(k=int)
@@ -309,7 +309,7 @@ def test_a_set_may_count_no_rows():
     ],
 )
 def test_a_put_fills_in_a_default_of_any_type(type_, value):
-    class Short(Service):
+    class Short(Service, offline=True):
         t = table(k=Key(int), a=Default(type_, value))
         f = operation(k=int)
         t(k=k) < +f(k)
@@ -370,7 +370,7 @@ def test_mistakes(rule, code):
     text = f"""
 from bloomish import *
 a, k = variables("a k")
-class Wrong(Service):
+class Wrong(Service, offline=True):
     t = table(k=Key(int), a=int, b=Default(int, 7))
     s = table(k=Key(int), a=SetUnion(int))
     c = counter(k=int)

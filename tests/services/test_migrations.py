@@ -42,7 +42,7 @@ from tests.waiting import until
 HEAD = """
 from bloomish import *
 g, n, name, email = variables("g n name email")
-class Till(Service):
+class Till(Service, offline=True):
 """
 OLD_GUESTS = "table(guest=Key(int), name=str, email=str)"
 OLD = f"""

@@ -16,7 +16,7 @@ from bloomish import _
 a, n = variables("a n")
 
 
-class Pages(Service):
+class Pages(Service, offline=True):
     remember(hours=0.5 / 3600)
     hits = counter(page=str)
     hit = operation(page=str, by=int)

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.slow
 
 
 # fmt: off
-class Mixed(Service):
+class Mixed(Service, offline=True):
     early = table(id=Key(str), value=Any)
     late = table(value=Any)
     numbers = table(value=int)

@@ -33,7 +33,7 @@ class Route(NamedTuple):
 def charge_card(key: str, *row) -> str:
     return key
 a, n = variables("a n")
-class Till(Service):
+class Till(Service, offline=True):
     orders = table(state=State | None, routes=list[Route])
     paid = counter(user=str)
     pay = operation(user=str, cents=int, ordered=True).returns(user=str, tip=int)
@@ -138,7 +138,7 @@ from typing import Any
 from bloomish import *
 from bloomish import _
 i, n = variables("i n")
-class Till(Service):
+class Till(Service, offline=True):
     paid = table(id=Key(str), details=Any)
     pay = operation(user=str, amount=int, details=Any).returns(id=str)
     paid(i, n) <+ pay(details=n) & pay.id(i)
@@ -252,7 +252,7 @@ def test_a_backup_names_a_replica_whose_free_calls_cannot_become_a_command(tmp_p
 NAMED_COLUMNS = """
 from bloomish import *
 n = variables("n")
-class Till(Service):
+class Till(Service, offline=True):
     orders = table(number=Key(int), paid=Default(bool, False))
     place = operation(number=int)
     pay = operation(number=int)

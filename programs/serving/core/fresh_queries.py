@@ -26,24 +26,26 @@ class FreshQueryRules(Clocks, FreshQueries, Queries, Sessions, StaleReads, LogPo
     # --- send a barrier
 
     query_demand = scratch(yes=bool)    # a query arrives, or still waits at a beat
-    recent_check = scratch(yes=bool)    # the last barrier is so recent that no other is needed yet
+    recent_time = scratch(yes=bool)     # the last barrier is so recent that no other is needed yet
 
-    query_demand(True) <= Queries.new_query(_, call, _, _) & FreshQueries.bounded_query(call.operation)
+    query_demand(True) <= (
+        Queries.new_query(_, call, _, _) & FreshQueries.bounded_query(call.operation)
+    )
     query_demand(True) <= (
         LogPort.beat(_) & Sessions.waiting_request(_, call, _, _, _)
         & FreshQueries.bounded_query(call.operation)
     )
-    recent_check(True) <= (
+    recent_time(True) <= (
         query_demand(_) & StaleReads.current_time(_, time) & (now() - time < FRESH_SECONDS / 3)
     )
     StaleReads.wanted_barrier(True) <= (
-        query_demand(_) & notin(recent_check(_)) & Clocks.majority_contact(_)
+        query_demand(_) & notin(recent_time(_)) & Clocks.majority_contact(_)
     )
 
     # --- let the query wait
 
     open_query = scratch(request=str)   # a bounded query that begins to wait, or waits
-    fresh_state = scratch(yes=bool)     # a query is open, and the rows are within the bound
+    fresh_base = scratch(yes=bool)      # a query is open, and the rows are within the bound
 
     open_query(request) <= (
         Sessions.entering_request(request, call, _, _, _)
@@ -53,13 +55,13 @@ class FreshQueryRules(Clocks, FreshQueries, Queries, Sessions, StaleReads, LogPo
         Sessions.waiting_request(request, call, _, _, _)
         & FreshQueries.bounded_query(call.operation)
     )
-    fresh_state(True) <= (
+    fresh_base(True) <= (
         open_query(_) & StaleReads.current_time(_, time) & notin(StaleReads.backward_step(_))
         & (now() - time < FRESH_SECONDS - MARGIN)
     )
-    Sessions.blocked_request(request) <= open_query(request) & notin(fresh_state(_))
+    Sessions.blocked_request(request) <= open_query(request) & notin(fresh_base(_))
     Sessions.wait_reason(request, UNCONFIRMED) <= (
-        Sessions.withdrawn_request(request) & open_query(request) & notin(fresh_state(_))
+        Sessions.withdrawn_request(request) & open_query(request) & notin(fresh_base(_))
     )
 
     # --- a replica that is cut off gets no change that would wake a watch. So it wakes all watches,

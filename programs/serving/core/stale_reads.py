@@ -38,9 +38,6 @@ NOT_CURRENT = "this replica has not yet learnt whether its stale tables are curr
 class StaleReads(Program):
     # --- provides
 
-    # The operations whose stale tables were older than their bound at the last beat. The table is
-    # durable, so that watches notice when it changes.
-    lapsed_operation = known_as("lapsed", table(name=str, durable=True))
     # This replica has all changes from before this time.
     current_time = table(one=Key(int), time=float)
     shortest_bound = scratch(seconds=float)             # the shortest bound of all operations
@@ -49,6 +46,9 @@ class StaleReads(Program):
 
     # --- accepts
 
+    # The operations whose rows were older than their bound at the last beat. The table is
+    # durable, so that watches notice when it changes.
+    lapsed_operation = known_as("lapsed", table(name=str, durable=True))
     # The shortest bound of the stale tables that an operation reads.
     stale_bound = const(operation=Key(str), seconds=float)
     # The wall clock has been set back. The runtime notices that by comparing it with a monotonic

@@ -5,7 +5,7 @@ new cluster is coordinated, unless its source asks otherwise: see `Target.with_d
 """
 
 import os
-from collections.abc import Awaitable, Callable, Collection, Iterable
+from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -18,11 +18,6 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.connection_context import ConnectionContext, ConnectionLimits
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.group.storage_program import program_of_node
-from bloomish.runtime.node.replica.kept_services import (
-    kept_by_node,
-    may_keep_calls,
-    with_kept_services,
-)
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.replica.plan_record import PLAN
 from bloomish.runtime.store.errors import KNOWN_FAULT, StoreError
@@ -50,23 +45,17 @@ def _is_coordinated(store: Path) -> bool:
     return any(rule.origin.startswith(INSERTED) for rule in program_of_node(saved).rules)
 
 
-async def _ask_peers[Answer](
-    file: ClusterFile, name: str, question: Callable[[RemoteNode], Awaitable[Answer]]
-) -> Collection[Answer]:
-    credentials = Credentials.from_folder(file.tls, name) if file.tls else None
-    context = ConnectionContext(name, file.directory, 0, ConnectionLimits(), credentials)
-    others = [other for other in file.nodes if other != name]
-    return (await ask_all_nodes(context, others, question)).values()
-
-
 async def mode_of_peers(file: ClusterFile, name: str) -> bool | None:
     """Return whether the other nodes run coordinated.  None if none of them answers."""
 
     async def has_plan(node: RemoteNode) -> bool:
         return node.plan_choices is not None
 
-    answers = await _ask_peers(file, name, has_plan)
-    return any(answers) if answers else None
+    credentials = Credentials.from_folder(file.tls, name) if file.tls else None
+    context = ConnectionContext(name, file.directory, 0, ConnectionLimits(), credentials)
+    others = [other for other in file.nodes if other != name]
+    answers = await ask_all_nodes(context, others, has_plan)
+    return any(answers.values()) if answers else None
 
 
 def with_mode(file: ClusterFile, found: bool | None = None) -> ClusterFile:
@@ -81,10 +70,6 @@ def with_mode(file: ClusterFile, found: bool | None = None) -> ClusterFile:
 
 async def with_mode_of_node(file: ClusterFile, name: str, data: Path | None) -> ClusterFile:
     """Return a file with the mode in which a node starts."""
-    is_empty = not (data and (data / f"{name}.sqlite").exists())
-    if is_empty and IS_LAUNCHED not in os.environ and may_keep_calls(load(file.spec.text)):
-        kept = await _ask_peers(file, name, kept_by_node)
-        return replace(file, spec=with_kept_services(file.spec, kept))
     # `run` and `launch` have decided already, and would have stated the coordinated mode.
     if file.spec.coordinate is not None or IS_LAUNCHED in os.environ:
         return file

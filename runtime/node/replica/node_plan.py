@@ -10,6 +10,7 @@
 
 import logging
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -23,7 +24,9 @@ from bloomish.analysis.load_with_coordination import (
     split_faults,
 )
 from bloomish.analysis.plan_gaps import plan_gaps
+from bloomish.analysis.services.offline_calls import has_kept_calls
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.migrations import service_rules_digest
 from bloomish.runtime.earlier_releases.seal_plans import with_stored_seals
 from bloomish.runtime.earlier_releases.unrecorded_plans import with_unrecorded_plan
 from bloomish.runtime.earlier_releases.window_plans import with_stored_windows
@@ -37,13 +40,13 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     seal_wiring,
     transaction_parts,
 )
-from bloomish.runtime.node.replica.kept_services import kept_by_store, with_kept_services
-from bloomish.runtime.node.replica.plan_record import PlanRecord, recorded_plan
+from bloomish.runtime.node.replica.plan_record import PLAN, PlanRecord, recorded_plan
 from bloomish.runtime.node.replica.program_versions import Version, planned_version
 from bloomish.runtime.node.replica.recorded_choices import in_stored_order
 from bloomish.runtime.node.replica.stored_plan import with_stored_plan
 from bloomish.runtime.node.replica.stored_rules import find_stored_rules, own_rules
 from bloomish.runtime.store.errors import MIGRATE, StoreError
+from bloomish.runtime.store.upgrade import saved_note, saved_program
 from bloomish.runtime.store.window_compatibility import has_same_windows
 from bloomish.targets.program_loading import Target, load
 from bloomish.targets.roles_and_nodes import Roles, target_roles
@@ -61,9 +64,8 @@ def load_node_program(
     """
     places: dict[str, int] = {}
     try:
-        if data:
-            kept = kept_by_store(data / f"{name}.sqlite")
-            file = replace(file, spec=with_kept_services(file.spec, [kept]))
+        if data and not saved_note(path := data / f"{name}.sqlite", PLAN):
+            file = with_kept_calls(file, saved_program(path))
         data = data if file.spec.coordinate else None
         if data and (record := recorded_plan(path := data / f"{name}.sqlite")):
             if record.is_for(plain := load(file.spec.text), file.spec):
@@ -72,6 +74,28 @@ def load_node_program(
         return for_process(*_plan_anew(file, name, data, places), name)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
+
+
+def with_kept_calls(file: ClusterFile, stored: ir.Program | None) -> ClusterFile:
+    """Return a file whose service keeps the free calls of a stored one, if it has its rules."""
+    return _keeping(file, stored) if stored and has_kept_calls(stored) else file
+
+
+def _keeping(file: ClusterFile, service: ir.Program) -> ClusterFile:
+    return replace(file, spec=replace(file.spec, kept_service=service_rules_digest(service)))
+
+
+def load_with_kept_calls(
+    file: ClusterFile, name: str, newest: Version
+) -> tuple[Roles, Version] | None:
+    """Return what a replica of a service would run if it kept its free calls.
+
+    A replica with an empty disk learns only from its log that the others run this version.
+    """
+    if newest.program.service is not None:
+        with suppress(BloomishError):  # its files may have been edited since the start
+            return load_node_program(_keeping(file, newest.program), name)
+    return None
 
 
 def for_process(declared: Roles, version: Version, name: str) -> tuple[Roles, Version]:

@@ -74,18 +74,24 @@ def choices_note(version: Version, name: str = "") -> dict[str, object]:
     return {name or version.name: choices} if choices else {}
 
 
-def recorded_rules(path: Path) -> tuple[str, ir.Program | None]:
-    """Return the node and the rules in a backup or a closed store, if it can be read.
+def recorded_program(path: Path) -> ir.Program | None:
+    """Return the program in a backup or a closed store, if it can be read.
 
     Whoever opens the file next says what is wrong with it.
     """
     with suppress(StoreError, BloomishError, ValueError):
-        node, text = _note(path, "node"), _note(path, PROGRAM)
-        program = parse_stored_program(text) if text else None
-        if isinstance(program, ir.Program) and program.service is None:
-            hosted = program_of_node(program)
-            return node if hosted is program else role_name(node), hosted
-    return "", None
+        program = parse_stored_program(text) if (text := _note(path, PROGRAM)) else None
+        if isinstance(program, ir.Program):
+            return program
+    return None
+
+
+def recorded_rules(path: Path) -> tuple[str, ir.Program | None]:
+    """Return the node and the rules in a backup or a closed store, unless it is a service's."""
+    if (program := recorded_program(path)) is None or program.service is not None:
+        return "", None
+    node, hosted = _note(path, "node"), program_of_node(program)
+    return node if hosted is program else role_name(node), hosted
 
 
 def recorded_choices(path: Path) -> StoredPlan:

@@ -43,6 +43,8 @@ class EventReporter:
         self._core = core
         self._repair_files = repair_files
         self._switch = switch
+        self.can_load: Callable[[str], bool] = lambda version: False
+        """Returns whether the node's source gives a version that the node has not offered."""
         self._switches = membership_inputs(program, SWITCH)
         self._invariants = {
             collection.name for collection in program.collections if collection.kind == "invariant"
@@ -124,7 +126,7 @@ class EventReporter:
     def stop_if_version_changes(self, ticks: Sequence[Tick]) -> None:
         """Stop if a log demands another version of the program, and this node has it."""
         version, possible = demanded_version(self._switches, ticks, self._core.evaluator)
-        if possible:
+        if possible or (version and self.can_load(version)):
             self._switch(version)
         elif version:
             self._context.warn(

@@ -202,7 +202,7 @@ from bloomish import *
 
 at, group, id_, n, user = variables("at group id_ n user")
 
-class Expenses(Service):
+class Expenses(Service, offline=True):
     members = table(group=str, user=str)
     expenses = table(id=Key(str), group=str, at=float)
     joined = table(user=Key(str), at=float)

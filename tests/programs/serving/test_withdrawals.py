@@ -125,7 +125,7 @@ from bloomish import *
 
 cents, item, one, other = variables("cents item one other")
 
-class Shops(Service):
+class Shops(Service, offline=True):
     partition(by="shop", groups=3, place="prefix")
     prices = table(item=Key(str), cents=int).copied(seconds=86_400)
     takings = counter(shop=str)

@@ -22,7 +22,7 @@ from bloomish import *
 
 item, n, sale = variables("item n sale")
 
-class Till(Service):
+class Till(Service, offline=True):
     stock = counter(item=str)
     sales = table(sale=Key(str), item=str, qty=int)
     sell = operation(item=str, qty=int)

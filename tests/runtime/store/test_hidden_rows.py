@@ -32,7 +32,7 @@ HEAD = """
 from datetime import datetime
 from decimal import Decimal
 from bloomish import *
-class Shop(Service):
+class Shop(Service, offline=True):
 """
 TYPES = {  # the first value is the default
     "int": ("0", [0, 1, -7, 2**62]),

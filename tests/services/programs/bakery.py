@@ -27,7 +27,7 @@ class Place:
     floor: int | None
 
 
-class Bakery(Service):
+class Bakery(Service, offline=True):
     """Sells bread."""
 
     stock = counter(item=str)

@@ -5,7 +5,7 @@ from bloomish import Cluster, Key, Service, counter, each, now, operation, query
 k, ks, n, owner = variables("k ks n owner")
 
 
-class Board(Service):
+class Board(Service, offline=True):
     cards = table(k=Key(int), owner=str)
     votes = counter(k=int)
     give = operation(k=int, owner=str, late=True)

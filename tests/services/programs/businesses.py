@@ -18,7 +18,7 @@ class Drug(NamedTuple):
     milligrams: int
 
 
-class Clinic(Service):
+class Clinic(Service, offline=True):
     """ordered: hire dismiss"""
 
     staff = table(user=Key(str), role=Literal["doctor", "nurse", "desk"]).stale(seconds=30)
@@ -80,7 +80,7 @@ class Clinic(Service):
     vitals(p, k, v, caller(), now()) <+ measure(p, k, v)
 
 
-class School(Service):
+class School(Service, offline=True):
     """ordered: appoint release"""
 
     assistants = table(course=str, user=str).stale(seconds=60)
@@ -146,7 +146,7 @@ class Share(NamedTuple):
     cents: int
 
 
-class Expenses(Service):
+class Expenses(Service, offline=True):
     """ordered:"""
 
     groups = table(id=Key(str), name=str, currency=str)
@@ -208,7 +208,7 @@ class Reading(NamedTuple):
     at: datetime
 
 
-class Fleet(Service):
+class Fleet(Service, offline=True):
     """ordered: authorize expel"""
 
     technicians = table(user=str).stale(seconds=10)
@@ -259,7 +259,7 @@ class Fleet(Service):
     tags(k, t.lower()) <- untag(k, t)
 
 
-class Photos(Service):
+class Photos(Service, offline=True):
     """ordered: ban pardon"""
 
     banned = table(user=str).stale(seconds=5)
@@ -316,7 +316,7 @@ class Line(NamedTuple):
     price: Decimal
 
 
-class Purchasing(Service):
+class Purchasing(Service, offline=True):
     """ordered: empower ship"""
 
     buyers = table(user=Key(str), limit=Decimal).stale(seconds=60)

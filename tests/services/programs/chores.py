@@ -29,7 +29,7 @@ async def in_the_loop(key: str, job: str) -> bool:
     return _chore(job)
 
 
-class Chores(Service):
+class Chores(Service, offline=True):
     remember(ids=3)
 
     todo = table(job=str)

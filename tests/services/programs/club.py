@@ -8,7 +8,7 @@ from bloomish import (
 id_, n, text, user = variables("id_ n text user")
 
 
-class Club(Service):
+class Club(Service, offline=True):
     members = table(user=str).stale(seconds=1)
     notes = table(id=Key(str), user=str, n=int, text=str)
     likes = table(id=str, user=str)

@@ -16,7 +16,7 @@ class Plan(Enum):
     BASIC = "basic"
 
 
-class Corners(Service):
+class Corners(Service, offline=True):
     lines = table(order=Key(str), number=Key(int), item=str)
     sold = counter(item=str)
     quota = table(plan=Key(Plan), price=Decimal)
@@ -39,7 +39,7 @@ class Corners(Service):
     letters.answer(0, {item}) <= letters(items) & each(item, items)
 
 
-class Marking(Service):
+class Marking(Service, offline=True):
     """The answer of a transfer has two rows with a lattice."""
 
     balance = counter(account=str)
@@ -54,7 +54,7 @@ class Marking(Service):
     transfer.answer(to, {"credited"}) <= transfer(_, to, _)
 
 
-class Hopeless(Service):
+class Hopeless(Service, offline=True):
     seen = table(n=int)
     see = operation(n=int)
 
@@ -62,7 +62,7 @@ class Hopeless(Service):
     seen(n) <+ see(n)
 
 
-class SplitBank(Service):
+class SplitBank(Service, offline=True):
     """A commit carries rows of `opened`, but the invariant's other rule also needs `owned`."""
 
     partition(by="account", groups=2)
@@ -82,7 +82,7 @@ class SplitBank(Service):
     balance.add(to, n) <+ transfer(_, to, n)
 
 
-class Untyped(Service):
+class Untyped(Service, offline=True):
     """Its column of `Any` gets sets, which a message turns into tuples."""
 
     partition(by="account", groups=2)
@@ -100,7 +100,7 @@ class Untyped(Service):
     every.answer(item) <= every(account) & notes(account, item)
 
 
-class Shares(Service):
+class Shares(Service, offline=True):
     """The scratch fails on a row that is older than the invariant."""
 
     parts = table(item=Key(str), n=int)

@@ -35,7 +35,7 @@ async def ring(key: str, parcel: str) -> None:
     RUNS.append((key, f"ring {parcel}", threading.current_thread().name))
 
 
-class Desk(Service):
+class Desk(Service, offline=True):
     remember(hours=1, ids=40)
 
     values = table(key=Key(str), value=int)

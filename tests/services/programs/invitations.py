@@ -7,7 +7,7 @@ from bloomish import (
 code, group, n = variables("code group n")
 
 
-class Groups(Service):
+class Groups(Service, offline=True):
     names = table(group=str)
     found = operation(group=str, n=int)
 
@@ -30,7 +30,7 @@ class Invitations(Groups):
     mine.answer(group) <= members(group, caller())
 
 
-class Split(Service):
+class Split(Service, offline=True):
     partition(by="group", groups=2)
     invitations = table(group=Key(str), code=Key(str))
     invite = operation(group=str).returns(code=str)

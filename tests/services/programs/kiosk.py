@@ -8,7 +8,7 @@ id_, n, user = variables("id_ n user")
 MONTH = 31 * 86_400
 
 
-class Kiosk(Service):
+class Kiosk(Service, offline=True):
     staff = table(user=str).stale(seconds=MONTH, survives_restart=True)
     guests = table(user=str).stale(seconds=MONTH)
     sales = table(id=Key(str), qty=int)

@@ -9,7 +9,7 @@ a, b, m, n = variables("a b m n")
 
 
 def ledger(groups):
-    class Ledger(Service):
+    class Ledger(Service, offline=True):
         partition(by="account", groups=groups)
 
         balance = counter(account=int)

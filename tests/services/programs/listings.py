@@ -9,7 +9,7 @@ def listing(types, size, by, **parameters):
     """Return a service with a page of `size` rows, and a query for all of them in that order."""
     columns = dict(zip("abc", types, strict=True))
 
-    class Listing(Service):
+    class Listing(Service, offline=True):
         rows = table(**columns)
         put = operation(**columns)
         page = query(**parameters).returns(**columns).first(size, by=by)
@@ -21,7 +21,7 @@ def listing(types, size, by, **parameters):
     return Listing
 
 
-class Chat(Service):
+class Chat(Service, offline=True):
     messages = table(id=Key(int), at=Key(float), text=Key(str), tags=SetUnion(str))
     likes = table(id=Key(int), likes=int)
     post = operation(id=int, at=float, text=str, tags=SetUnion(str))

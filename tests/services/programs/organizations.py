@@ -13,7 +13,7 @@ from bloomish import (
 a, b, c, i, k, m, n, p, t, u, v, w, x, xs = variables("a b c i k m n p t u v w x xs")
 
 
-class Hiring(Service):
+class Hiring(Service, offline=True):
     """ordered: assign unassign"""
 
     recruiters = table(user=Key(str), team=str).stale(seconds=20)
@@ -69,7 +69,7 @@ class Dish(NamedTuple):
     count: int
 
 
-class Delivery(Service):
+class Delivery(Service, offline=True):
     """ordered: employ fire"""
 
     couriers = table(user=str).stale(seconds=10)
@@ -119,7 +119,7 @@ class Delivery(Service):
     orders(k).set(delivered=True) <+ deliver(k)
 
 
-class Builds(Service):
+class Builds(Service, offline=True):
     """ordered: grant revoke"""
 
     access = table(repo=Key(str), user=Key(str), write=bool).stale(seconds=15)
@@ -167,7 +167,7 @@ class Builds(Service):
     cancelled(k) <+ cancel(k)
 
 
-class Charity(Service):
+class Charity(Service, offline=True):
     """ordered: appoint dismiss pay_out"""
 
     treasurers = table(user=str).stale(seconds=30)
@@ -223,7 +223,7 @@ class Entry(NamedTuple):
     minutes: int
 
 
-class Agency(Service):
+class Agency(Service, offline=True):
     """ordered: join leave"""
 
     team = table(project=str, user=str).stale(seconds=60)
@@ -270,7 +270,7 @@ class Agency(Service):
     projects(p).set(archived=a) <+ archive(p, a)
 
 
-class League(Service):
+class League(Service, offline=True):
     """ordered: license suspend"""
 
     referees = table(user=str).stale(seconds=10)

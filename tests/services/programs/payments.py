@@ -46,7 +46,7 @@ async def in_the_executor(key: str, job: str) -> int:
     await asyncio.to_thread(ANSWERS.wait)
 
 
-class Payments(Service):
+class Payments(Service, offline=True):
     todo = table(kind=str, job=str)
     given_up = table(job=Key(str), error=str)
     add = operation(kind=str, jobs=list[str], ordered=True)

@@ -7,7 +7,7 @@ from bloomish import Cluster, Key, Service, count, operation, query, table, vari
 id, made, text = variables("id made text")
 
 
-class Shelf(Service):
+class Shelf(Service, offline=True):
     notes = table(id=Key(int), text=str, made=datetime)
     put = operation(id=int, text=str, made=datetime)
     drop = operation(id=int)

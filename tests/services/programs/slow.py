@@ -20,7 +20,7 @@ def counted_down(n: int) -> int:
     return steps
 
 
-class Slow(Service):
+class Slow(Service, offline=True):
     known = table(n=Key(int), steps=int)
     noted = table(n=int)
     points = table(n=int)

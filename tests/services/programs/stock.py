@@ -5,7 +5,7 @@ from bloomish import Cluster, Service, _, counter, invariant, operation, query, 
 k, n = variables("k n")
 
 
-class Stock(Service):
+class Stock(Service, offline=True):
     stock = counter(k=int, escrow=True)
     sold_out = invariant(k=int)
 

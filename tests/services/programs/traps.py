@@ -7,7 +7,7 @@ from bloomish import (
 k, n = variables("k n")
 
 
-class Traps(Service):
+class Traps(Service, offline=True):
     remember(hours=1 / 3600)
 
     total = counter(k=int)

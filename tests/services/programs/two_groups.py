@@ -5,7 +5,7 @@ from bloomish import Cluster, Service, _, counter, invariant, operation, partiti
 a, n = variables("a n")
 
 
-class Bank(Service):
+class Bank(Service, offline=True):
     partition(by="account", groups=2)
 
     balance = counter(account=int)

@@ -13,7 +13,7 @@ from bloomish import (
 a, b, c, d, i, k, m, n, p, t, u, v, w, x, xs = variables("a b c d i k m n p t u v w x xs")
 
 
-class Chat(Service):
+class Chat(Service, offline=True):
     """ordered: admit kick"""
 
     members = table(room=Key(str), user=Key(str), admin=bool).stale(seconds=10)
@@ -68,7 +68,7 @@ class Person(NamedTuple):
     email: str
 
 
-class Sales(Service):
+class Sales(Service, offline=True):
     """ordered: onboard offboard"""
 
     reps = table(user=Key(str), region=str).stale(seconds=30)
@@ -127,7 +127,7 @@ class Sample(NamedTuple):
     watts: int
 
 
-class Meters(Service):
+class Meters(Service, offline=True):
     """ordered: certify decertify"""
 
     installers = table(user=str).stale(seconds=60)
@@ -189,7 +189,7 @@ class Item(NamedTuple):
     quantity: int
 
 
-class Billing(Service):
+class Billing(Service, offline=True):
     """ordered: authorize deauthorize"""
 
     clerks = table(user=str).stale(seconds=30)
@@ -249,7 +249,7 @@ class Billing(Service):
     usage.add(k, p, n) <+ meter(k, xs) & each(p, n, xs)
 
 
-class Library(Service):
+class Library(Service, offline=True):
     """ordered: employ retire lend"""
 
     librarians = table(user=str).stale(seconds=60)
@@ -299,7 +299,7 @@ class Library(Service):
     wishes(caller(), b) <+ wish(b)
 
 
-class Tours(Service):
+class Tours(Service, offline=True):
     """ordered: engage discharge book"""
 
     guides = table(user=str).stale(seconds=20)

@@ -8,7 +8,7 @@ from bloomish import (
 k, n, v, x = variables("k n v x")
 
 
-class Writes(Service):
+class Writes(Service, offline=True):
     plain = table(k=Key(int), v=int)
     high = table(k=Key(int), v=Max(int))
     total = counter()

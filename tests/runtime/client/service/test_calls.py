@@ -179,7 +179,7 @@ def test_first_and_due_read_an_ordered_index():
 def test_the_plan_warns_if_no_index_fits():
     x, t = variables("x t")
 
-    class Slow(Service):
+    class Slow(Service, offline=True):
         rows = table(x=int, at=float)
         best = query(factor=int).returns(x=int).first(3, by="x")
         drop = timer(x=int)
@@ -313,7 +313,7 @@ def test_given_keys_are_limited(tmp_path):
 def test_a_test_guards_the_value_that_selects_rows_of_a_scratch():
     k, v = variables("k v")
 
-    class Guarded(Service):
+    class Guarded(Service, offline=True):
         pairs = table(k=int, v=int)
         pairs <= [(0, 1)]
         ranked = scratch(k=int, n=int)

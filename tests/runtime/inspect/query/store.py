@@ -28,7 +28,7 @@ def shouted(text: str) -> str:
 
 
 # fmt: off
-class Store(Service):
+class Store(Service, offline=True):
     stock = counter(item=str)
     prices = table(item=Key(str), price=int)
     notes = table(item=Key(str), text=str)

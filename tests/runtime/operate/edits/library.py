@@ -31,7 +31,7 @@ class Shelf(Enum):
     LOCKED = "locked"
 
 
-class Library(Service):
+class Library(Service, offline=True):
     authors = table(author=Key(int), name=str, born=Default(int | None, None))
     books = table(book=Key(int), author=int, pages=int)
     prices = table(book=Key(int), price=Decimal, since=date, shelf=Default(Shelf, Shelf.OPEN))
@@ -55,7 +55,7 @@ class Library(Service):
     authors(a).set(name=n) <+ rename(a, n)  # fmt: skip
 
 
-class Branches(Service):
+class Branches(Service, offline=True):
     partition(by="branch", groups=2)
 
     branches = table(branch=Key(int), name=str)

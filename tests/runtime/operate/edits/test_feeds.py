@@ -105,7 +105,7 @@ from bloomish import *
 
 (id_,) = variables("id_")
 
-class Forum(Service):
+class Forum(Service, offline=True):
     posts = table(id=Key(int), parent=int | None, poll=int | None)
     polls = table(id=Key(int), post=int)
     in_thread = reference(posts, "parent", to=posts, cascade=True)

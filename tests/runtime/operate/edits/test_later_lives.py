@@ -16,7 +16,7 @@ from bloomish import *
 entry, i, n, tags = variables("entry i n tags")
 
 
-class Books(Service):
+class Books(Service, offline=True):
     postings = table(entry=Key(int), side=Key(int), amount=int)
     entries = table(entry=Key(int))
     labels = table(id=Key(str), tags=Any)

@@ -31,7 +31,7 @@ from bloomish import *
 k = variables("k")
 
 
-class Never(Service):
+class Never(Service, offline=True):
     rows = table(k=int)
     add = operation(k=int)
     never = operation(k=int)
@@ -72,7 +72,7 @@ def test_explore_shows_the_error_of_a_call_that_always_fails(rule, tmp_path):
 
 
 # fmt: off
-class Passes(Service):
+class Passes(Service, offline=True):
     passes = table(user=Key(str), until=float)
     issue = operation(user=str)
     expire = timer(user=str)

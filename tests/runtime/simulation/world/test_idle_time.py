@@ -73,7 +73,7 @@ class ChimingDesk(Desk):
     chimed(n) <= chime(n)
 
 
-class Reminders(Service):
+class Reminders(Service, offline=True):
     waiting = table(due=float)
     notes = table(n=int)
     add = operation(due=float)
