@@ -197,53 +197,72 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
     does so in all rows.  Rules may only copy such a column into another one.  The other columns are
     then the same at two nodes that get the same rows, and so are the key conflicts.  The exception
     is `choose`: its pick depends on all values of its group, and so on the address.
+
+    With each place, `places` has all that its rules read.
     """
-    own = {(place, 0) for place in places if place.kind == "channel"}
-    rules = [(place, rule) for place in places for rule in place.rules]
-
-    def addresses(head: Place, rule: ir.Rule) -> list[ir.Expr]:
-        """Return the arguments of a rule's atoms that stand in columns with the node's address."""
-        read = zip(atoms_of(rule), head.role.read(rule), strict=True)
-        return [arg for atom, place in read for i, arg in enumerate(atom.args) if (place, i) in own]
-
-    def copies(head: Place, rule: ir.Rule) -> set[tuple[Place, int]]:
-        """Return the columns of a head into which a rule copies the address."""
-        names = [ir.Here(), *(expr for expr in addresses(head, rule) if isinstance(expr, ir.Var))]
-        return {(head, i) for i, arg in enumerate(rule.args) if arg in names}
-
-    readers: dict[Place, list[tuple[Place, ir.Rule]]] = {}
-    for head, rule in rules:
-        for place in head.role.read(rule):
-            readers.setdefault(place, []).append((head, rule))
-    pending = rules
-    while more := {column for pair in pending for column in copies(*pair)} - own:
-        own |= more
-        pending = [pair for place, _ in more for pair in readers.get(place, ())]
-    columns_of: dict[Place, set[tuple[Place, int]]] = {place: set() for place in places}
-    for place, i in own:
-        columns_of[place].add((place, i))
-    for head, rule in rules:
-        columns = columns_of[head]
-        if columns != copies(head, rule) or (columns and (head.facts or head.arrives)):
-            return None
-        if columns and uses_choose(rule):
-            return None
-        read = addresses(head, rule)
-        if not read and not mentions(rule, ir.Here):
-            continue
-        parts = [*walk_expressions(rule)]
-        copied = [rule.args[i] for _, i in columns]
-        if parts.count(ir.Here()) != (read + copied).count(ir.Here()):
-            return None
-        for expr in read:
-            if expr == ir.Here() or is_ignored(rule, expr):
-                continue
-            if not isinstance(expr, ir.Var) or parts.count(expr) != (read + copied).count(expr):
-                return None
+    found = places[0].role.known.setdefault(_AddressColumns, _AddressColumns())
+    found.add(places)
+    if not found.deciding.isdisjoint(places):
+        return None
+    own = {(place, i) for place in places for i in found.columns[place]}
     # Give up if a cursor or queue reads a column with the address. The rows that it passes on are
     # not tracked here.
     handed = {other for place in places for other in place.needs}
     return None if any(place in handed for place, _ in own) else own
+
+
+class _AddressColumns:
+    """Follows the node's address through the places of a role, and looks at each place once."""
+
+    def __init__(self) -> None:
+        self.columns: dict[Place, set[int]] = {}
+        self.deciding: set[Place] = set()
+        """The places with a rule that does more with the address than to copy it."""
+
+    def add(self, places: Sequence[Place]) -> None:
+        """Follow the address through those places that are new.  No earlier place reads them."""
+        new = [place for place in places if place not in self.columns]
+        self.columns |= {place: {0} if place.kind == "channel" else set() for place in new}
+        rules = [(place, rule) for place in new for rule in place.rules]
+        readers: dict[Place, list[tuple[Place, ir.Rule]]] = {}
+        for head, rule in rules:
+            for place in head.role.read(rule):
+                readers.setdefault(place, []).append((head, rule))
+        pending = [*rules]
+        for head, rule in pending:
+            if more := self._copies(head, rule) - self.columns[head]:
+                self.columns[head] |= more
+                pending += readers.get(head, ())
+        self.deciding.update(head for head, rule in rules if not self._only_copies(head, rule))
+
+    def _addresses(self, head: Place, rule: ir.Rule) -> list[ir.Expr]:
+        """Return the arguments of a rule's atoms that stand in columns with the node's address."""
+        read = zip(atoms_of(rule), head.role.read(rule), strict=True)
+        return [atom.args[i] for atom, place in read for i in self.columns[place]]
+
+    def _copies(self, head: Place, rule: ir.Rule) -> set[int]:
+        """Return the columns of a head into which a rule copies the address."""
+        read = self._addresses(head, rule)
+        names = [ir.Here(), *(expr for expr in read if isinstance(expr, ir.Var))]
+        return {i for i, arg in enumerate(rule.args) if arg in names}
+
+    def _only_copies(self, head: Place, rule: ir.Rule) -> bool:
+        columns = self.columns[head]
+        if columns != self._copies(head, rule) or (columns and (head.facts or head.arrives)):
+            return False
+        if columns and uses_choose(rule):
+            return False
+        read = self._addresses(head, rule)
+        if not read and not mentions(rule, ir.Here):
+            return True
+        parts = [*walk_expressions(rule)]
+        passed = read + [rule.args[i] for i in columns]
+        return parts.count(ir.Here()) == passed.count(ir.Here()) and all(
+            expr == ir.Here()
+            or is_ignored(rule, expr)
+            or (isinstance(expr, ir.Var) and parts.count(expr) == passed.count(expr))
+            for expr in read
+        )
 
 
 @proves(Fact.BELOW)

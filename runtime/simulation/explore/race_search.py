@@ -23,6 +23,8 @@ from itertools import chain, islice
 from bloomish import ir
 from bloomish.analysis.check_result import Point, RunDescription, Verdict
 from bloomish.analysis.points_of_order import PointKind
+from bloomish.ir.graph_searches import reachable_from
+from bloomish.ir.memoization import once_per_program
 from bloomish.ir.value_order import order_key
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.runtime.simulation.explore.assumption_checks import (
@@ -875,19 +877,22 @@ def _has_key_competition(node: str, head: ir.Collection, run: ReplayedRun) -> bo
 
 def feeding_collections(program: ir.Program, rule: str, through_tables: bool = True) -> set[str]:
     """Return the collections whose rows can reach a rule without leaving the node."""
+    reads = _reads_by_head(program)
     tables = (
-        set()
-        if through_tables
-        else {collection.name for collection in program.collections if collection.kind == "table"}
+        () if through_tables else {one.name for one in program.collections if one.kind == "table"}
     )
-    rules = [named_rule for named_rule in program.rules if named_rule.name == rule]
-    found: set[str] = set()
-    for source_rule in rules:
-        new = {atom.collection for atom in atoms_of(source_rule)} - found
-        found |= new
-        new -= tables
-        rules += (other for other in program.rules if other.head in new and other.op != "<~")
-    return found
+    own = (atom.collection for one in program.rules if one.name == rule for atom in atoms_of(one))
+    return {*reachable_from(own, lambda name: () if name in tables else reads.get(name, ()))}
+
+
+@once_per_program
+def _reads_by_head(program: ir.Program) -> dict[str, set[str]]:
+    """Return what the rules of each collection read, except the rules that send."""
+    reads: dict[str, set[str]] = {}
+    for rule in program.rules:
+        if rule.op != "<~":
+            reads.setdefault(rule.head, set()).update(atom.collection for atom in atoms_of(rule))
+    return reads
 
 
 def _cycle_collections(program: ir.Program, rule: str, head: str) -> set[str]:
