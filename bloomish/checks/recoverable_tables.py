@@ -10,6 +10,9 @@ from bloomish.checks.snapshot_coverage import log_dependents
 from bloomish.ir.memoization import once_per_program
 from bloomish.ir.walk import atoms_of
 
+NUMBERING = "one number for each command"
+"""The promise of the senders in `programs/log/ordering.py`."""
+
 
 @once_per_program
 def regained_tables(program: ir.Program) -> frozenset[str]:
@@ -35,3 +38,13 @@ def regained_tables(program: ir.Program) -> frozenset[str]:
         for collection in program.collections
         if collection.durable and collection.name in regained
     )
+
+
+def log_outboxes(program: ir.Program) -> frozenset[str]:
+    """Return the tables in which the shipped senders keep their commands until a log has them.
+
+    A log ignores a command that comes again.  So a crash may undo a removal from such a table.
+    """
+    senders = {guard.scope for guard in program.guards if NUMBERING in guard.by}
+    names = (collection.name for collection in program.collections)
+    return frozenset({f"{path}.unsent" for path in senders if path}.intersection(names))

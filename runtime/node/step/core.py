@@ -17,7 +17,8 @@ If `delivery.wanted_from_disk()` names a receiver, the driver syncs and calls `r
 
 So a node never sends a result that a crash could undo.  `frames` asserts that.  Only tables that
 are *recoverable from peers* may lag behind what others have heard: see
-`checks/recoverable_tables.py`.
+`checks/recoverable_tables.py`.  So may the removal of a command from an outbox for a log.  After a
+crash, the node sends that command again, as if its acknowledgement had been lost.
 
 One call of `tick` may run several ticks in a row, which are a *series*.
 
@@ -53,7 +54,8 @@ from bloomish.checks.ephemeral_collections import (
     has_multi_tick_state,
     multi_tick_command_collections,
 )
-from bloomish.checks.recoverable_tables import regained_tables
+from bloomish.checks.recoverable_tables import log_outboxes, regained_tables
+from bloomish.runtime.evaluate.changes import added_rows
 from bloomish.runtime.evaluate.evaluator import (
     FRAME_LIMIT,
     Evaluator,
@@ -186,6 +188,8 @@ class Policy:
     """After this time no further tick joins a series."""
     recoverable: frozenset[str]
     """The tables that are recoverable from peers."""
+    outboxes: Set[str]
+    """The tables that keep commands until a log has them."""
     votes: Set[str]
     """The other tables of the logs."""
     configurations: Set[str]
@@ -287,13 +291,15 @@ class Core:
         commits_series = self.delivery.sends or (config.has_disk and has_multi_tick_state(program))
         seconds = WHOLE_SERIES_SECONDS if commits_series else SERIES_SECONDS
         recoverable = regained_tables(program)
+        outboxes = log_outboxes(program)
         return Policy(
             has_disk=config.has_disk,
             commits_series=commits_series,
             limit=1 if config.stepwise else SERIES_TICKS,
             seconds=seconds if config.timer else _FOR_EVER,
             recoverable=recoverable,
-            votes=logs.tables - recoverable,
+            outboxes=outboxes,
+            votes=logs.tables - recoverable - outboxes,
             configurations=set(logs.configurations),
             log_channels=logs.channels,
             log_frame_starts=tuple(
@@ -644,7 +650,10 @@ class Core:
             unsaved.writes.append(done.packed)
             self.replica.record_commit(done.packed)
             unsaved.unsynced = True
-            if not policy.recoverable.issuperset(done.packed):
+            if any(
+                table not in policy.outboxes or any(added_rows(done.packed[table]))
+                for table in done.packed.keys() - policy.recoverable
+            ):
                 unsaved.must_sync = True
                 unsaved.has_voted |= not policy.votes.isdisjoint(done.packed)
             # A replica that has answered a command must remember that after a crash.  Otherwise it

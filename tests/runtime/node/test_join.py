@@ -187,13 +187,8 @@ async def test_a_replica_answers_before_it_writes_what_the_log_can_tell_it_again
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("bloomish.runtime.node.step.commit_schedule.COMMIT_DELAY", 60)
-    # Otherwise the replica also has the client's outbox, which the log cannot tell it again.
-    source = Path(lin_kv.__file__).read_text()
-    lines = 'assume("copies", store); assume("forgets", get, put, swap)'
-    program = tmp_path / "forgetful_kv.py"
-    program.write_text(source.replace('assume("copies", store)', lines))
     async with AsyncExitStack() as stack:
-        _, (first, *_) = await three_replicas(stack, tmp_path, str(program))
+        _, (first, *_) = await three_replicas(stack, tmp_path)
         written = await first.watch("write_ok")
         node = first._node
         assert node is not None and node.upkeep.store is not None

@@ -27,9 +27,10 @@ pub struct Policy {
     /// How many ticks a series may have, and how long it may take.
     pub limit: usize,
     pub time_limit: Duration,
-    /// For each table plan: whether peers can restore it, whether it holds votes, and whether it
-    /// lists the members of a log.
+    /// For each table plan: whether peers can restore it, whether it is an outbox for a log,
+    /// whether it holds votes, and whether it lists the members of a log.
     pub recoverable: Vec<bool>,
+    pub outboxes: Vec<bool>,
     pub votes: Vec<bool>,
     pub configurations: Vec<bool>,
     /// For each send plan: whether its channel belongs to a log, and whether it is durable.
@@ -242,7 +243,8 @@ impl<D: Driver> Core<'_, D> {
             state.unsynced = true;
             state.must_sync |= has_called;
             for one in &changes {
-                state.must_sync |= !policy.recoverable[one.table];
+                let is_delivery = policy.outboxes[one.table] && one.only_removes;
+                state.must_sync |= !(policy.recoverable[one.table] || is_delivery);
                 state.has_voted |= policy.votes[one.table];
                 state.is_unusual |= policy.configurations[one.table];
             }

@@ -275,7 +275,8 @@ fn changes_of(engine: &Engine, packed: &Bound<'_, PyDict>) -> PyResult<Vec<Chang
                 long.push((serial.extract()?, form, bytes));
             }
         }
-        found.push(Changes { table, rows: rows.cast::<PyBytes>()?.as_bytes().to_vec(), long });
+        let rows = rows.cast::<PyBytes>()?.as_bytes().to_vec();
+        found.push(Changes { table, rows, only_removes: false, long });
     }
     Ok(found)
 }

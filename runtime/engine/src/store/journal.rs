@@ -32,6 +32,8 @@ const HEADER_BYTES: usize = 48;
 pub struct Changes {
     pub table: usize,
     pub rows: Vec<u8>,
+    /// Whether it is known that no row is added.
+    pub only_removes: bool,
     /// The long values that the rows refer to.
     pub long: Vec<Long>,
 }
@@ -44,12 +46,14 @@ pub fn take_changes(engine: &mut Engine) -> Vec<Changes> {
         let room = ROW_BYTES * sides.iter().map(|side| side.live()).sum::<usize>();
         let (mut rows, mut packer) = (Vec::with_capacity(room), Packer::new(interner, long));
         packer.has_lattices = !relation.merges.is_empty();
+        let only_removes = sides[1].live() == 0;
         put_array(&mut rows, 2);
         for side in sides {
             put_array(&mut rows, side.live());
             side.rows().for_each(|row| packer.row(&mut rows, row, relation.key));
         }
-        found.push(Changes { table, rows, long: packer.referred.into_values().collect() });
+        let long = packer.referred.into_values().collect();
+        found.push(Changes { table, rows, only_removes, long });
     });
     found
 }
