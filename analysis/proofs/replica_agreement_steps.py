@@ -247,6 +247,7 @@ class _AddressColumns:
         return {i for i, arg in enumerate(rule.args) if arg in names}
 
     def _only_copies(self, head: Place, rule: ir.Rule) -> bool:
+        """Return whether a rule copies the address into all such columns, and no more."""
         columns = self.columns[head]
         if columns != self._copies(head, rule) or (columns and (head.facts or head.arrives)):
             return False
