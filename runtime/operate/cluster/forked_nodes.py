@@ -85,9 +85,9 @@ class ForkServer:
             # Whatever the server prints comes in place of `READY`.  Then each node prints it.
             self._process = subprocess.Popen(
                 [sys.executable, "-P", "-m", SERVER, _ROOM_FOR_COMMAND],
-                stdin=theirs,
-                stdout=theirs,
-                stderr=theirs,
+                stdin=theirs.fileno(),
+                stdout=theirs.fileno(),
+                stderr=theirs.fileno(),
                 start_new_session=True,
                 env=environment,
             )
