@@ -164,7 +164,6 @@ def test_what_no_generated_service_uses():
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_what_no_generated_program_uses():
     programs = [case(seed).program for seed in range(60)]
     for seed in range(60):

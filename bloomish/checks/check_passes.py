@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.mixed_event_and_state_outputs import warn_of_mixed_outputs
 from bloomish.checks.monotone_recursion import check_monotone_recursion
 from bloomish.checks.range_restriction import order_body
 from bloomish.checks.rule_types import RuleChecker
@@ -199,11 +198,6 @@ def _row_literal_text(row: tuple[object, ...]) -> str:
     return expr_text(ir.Const(row))
 
 
-def check_outputs(schema: Schema, values: Values) -> None:
-    """Warn if an output mixes events with a view."""
-    warn_of_mixed_outputs(schema)
-
-
 def check_recursion(schema: Schema, values: Values) -> None:
     """Check that no collection depends on its own absence, and that recursive lattices grow."""
     check_monotone_recursion(schema, RuleChecker(schema, values), compute_strata(schema))
@@ -212,5 +206,5 @@ def check_recursion(schema: Schema, values: Values) -> None:
 Pass = Callable[[Schema, Values], None]
 RULE_PASSES: tuple[Pass, ...] = (check_sizes, check_heads, check_safety, check_types)
 """The passes that look at one rule at a time."""
-PROGRAM_PASSES: tuple[Pass, ...] = (check_facts, check_outputs, check_recursion)
+PROGRAM_PASSES: tuple[Pass, ...] = (check_facts, check_recursion)
 """The passes that look at the whole program."""

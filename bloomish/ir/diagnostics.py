@@ -24,7 +24,7 @@ CODES = (
     *("dict-in-any", "insert-as-update", "stays-due", "unknown-code", "reset-column"),
     *("duplicate-rule", "edited-plan", "unbounded-revocation", "unfilled-roster", "undeliverable"),
     *("same-tick", "empty-output", "missing-comma", "unformatted-text", "never-fires"),
-    *("lost-at-failover", "skipped-ties"),
+    *("lost-at-failover", "skipped-ties", "mixed-output"),
     *("open-call", "missing-row", "quoted-word", "any-user"),
 )
 """The codes of all errors and warnings, and of the notes that a comment can answer."""

@@ -20,6 +20,7 @@ from bloomish.checks.faulty_updates import (
     unbound_key_warnings,
 )
 from bloomish.checks.inserts_used_as_updates import conflicting_insert_warnings
+from bloomish.checks.mixed_event_and_state_outputs import mixed_output_warnings
 from bloomish.checks.sums_over_merged_rows import lost_duplicate_warnings
 from bloomish.checks.swapped_columns import crossed_column_warnings
 from bloomish.checks.unbound_call_parameters import unread_call_warnings
@@ -77,6 +78,7 @@ def lint_rules(
     found = [
         *merged_list_item_warnings(program, rewritten),
         *lost_duplicate_warnings(program, rewritten),
+        *(warning for warning in mixed_output_warnings(program) if warning.span in spans),
     ]
     own_spans = {rule.span for rule in class_scope(cls).statements.rules}
     own = [rule for rule in new if rule.span in own_spans]

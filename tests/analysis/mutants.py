@@ -6,13 +6,13 @@ refinement must notice.
 """
 
 import random
-import warnings
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import count
 
 from bloomish import Program, ir
 from bloomish.checks.check_passes import check
+from bloomish.checks.mixed_event_and_state_outputs import mixed_output_warnings
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import ANY
 from bloomish.ir.errors import ProgramError
@@ -57,11 +57,10 @@ def mutated(
 
 def _is_valid(program: ir.Program) -> bool:
     try:
-        with warnings.catch_warnings(action="error", category=DeprecationWarning):
-            check(program)
-    except DeprecationWarning, ProgramError, LookupError, TypeError, ValueError:
+        check(program)
+    except ProgramError, LookupError, TypeError, ValueError:
         return False
-    return not _calls_a_method_of_any(program)
+    return not (any(mixed_output_warnings(program)) or _calls_a_method_of_any(program))
 
 
 def _calls_a_method_of_any(program: ir.Program) -> bool:

@@ -206,6 +206,7 @@ IN_A_SERVICE = [
     ("bad = invariant(user=str); bad(a) <= notes(a, b)", "missing-condition", "every row"),
 ]
 IN_A_PROGRAM = [
+    ("shown(b) <= notes(_, b); shown(b) <= write(_, b)", "mixed-output", "events of `write`"),
     (f"{UPDATE}; drop = input(user=str); last(a) <- drop(a)", "insert-as-update", "`<+-`"),
     (stamp("str(uuid.uuid4())"), "import-time-call", "`random()`"),
     ("remove = input(text=str)", "no-rules", "the input `remove`"),

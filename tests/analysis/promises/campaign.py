@@ -1,12 +1,12 @@
 """Checks a generated program, and lets runs try to contradict its green verdicts."""
 
 import logging
-import warnings
 from typing import NamedTuple
 
 from bloomish.analysis import check
 from bloomish.analysis.compile_target_services import target_for_cluster
 from bloomish.analysis.coordinate import as_deployment, coordinate
+from bloomish.checks.mixed_event_and_state_outputs import mixed_output_warnings
 from bloomish.ir.errors import ProgramError
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.targets.target_spec import TargetSpec
@@ -24,15 +24,17 @@ class Outcome(NamedTuple):
 def outcome(trial, seed):
     names = {"__name__": "generated"}
     try:
-        with warnings.catch_warnings(action="error", category=DeprecationWarning):
-            exec(trial.text, names)
-            deployed = as_deployment(names["cluster"])
+        exec(trial.text, names)
+        deployed = as_deployment(names["cluster"])
+        for role in deployed.deployment.roles:
+            for warning in mixed_output_warnings(role.program):
+                return Outcome("ill formed", why=warning)
         if trial.log:
             made = coordinate(names["cluster"], log=trial.log, shards=trial.shards)
             deployed, report = made.deployed, made.after
         else:
             report = check(names["cluster"])
-    except (ProgramError, DeprecationWarning) as error:
+    except ProgramError as error:
         return Outcome("ill formed", why=str(error))
     roles = deployed.deployment.roles
     verdicts = tuple(

@@ -279,7 +279,6 @@ def test_rules_of_the_library_get_no_note():
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_any_program_can_be_judged():
     programs = [case(seed, Features(views=seed % 2 > 0)) for seed in range(60)]
     assert sum(len(notes_on_program(one.program, one.externals)) for one in programs) > 0

@@ -18,7 +18,6 @@ from bloomish.runtime.trace.trace import Receive, Record, Send, TickRecord
 from tests.runtime.evaluate.playing import evaluator
 from tests.runtime.evaluate.randomprograms import NODE, Case, Features, case
 
-pytestmark = pytest.mark.filterwarnings("ignore:An output that mixes events with state")
 Contents = Mapping[str, list[Row]]
 
 
