@@ -55,7 +55,7 @@ async def _accept_at_all_replicas(file: ClusterFile, group: str) -> None:
 async def _accept_at_replica(file: ClusterFile, name: str) -> list[str]:
     """Make a replica's log accept its version.  Return the migrations that the version lacks."""
     async with as_operator(name, cluster=file.path) as node:
-        if REQUEST not in node.collections:  # the rules of an older release do not warn
+        if REQUEST not in node.collections:  # the stored rules may lack this warning
             return []
         ((rules,),) = await node.contents(RULES)
         missing: list[Any] = await node.contents(MISSING)

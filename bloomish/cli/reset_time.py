@@ -85,8 +85,8 @@ async def _clocks_by_service(file: ClusterFile, group: str) -> list[Clocks]:
         async with as_operator(name, cluster=file.path) as node:
             if SET_TIME_BACK not in node.collections:
                 raise BloomishError(
-                    f"{name} runs the rules of an older release",
-                    fix="update bloomish on all machines first",
+                    f"{name} still runs its stored rules, which cannot set the time back",
+                    fix="start all replicas with this release, so that they switch",
                 )
             groups: list[Any] = await node.contents(GROUPS) if GROUPS in node.collections else []
         roles = frozenset(role for _, role in groups) or frozenset({role_name(name)})

@@ -81,7 +81,7 @@ async def delete_lost_calls(node: RemoteNode, calls: Sequence[LostCall]) -> None
     name = node.address
     if FORGET not in node.collections:
         raise BloomishError(
-            f"{name} runs the rules of an older release, which cannot forget lost calls",
+            f"{name} still runs its stored rules, which cannot forget lost calls",
             fix=empty_disk_fix(name),
         )
     await node.insert(FORGET, [(call.id,) for call in calls])

@@ -1,8 +1,8 @@
 """Vacuums an SQLite file: gives its free pages back to the disk, a few at a time.
 
 SQLite keeps the pages of deleted rows, to reuse them for later rows.  It can release them in small
-steps only if the file was created with incremental vacuum.  So a file of an older release is copied
-once, when its node starts.
+steps only if the file was created with incremental vacuum.  So any other file is copied once, when
+its node starts.
 """
 
 import sqlite3

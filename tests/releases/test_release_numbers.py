@@ -15,7 +15,7 @@ def names_an_old_release(text):
     found = re.findall(
         r"(?i)\breleases?\s+(?:up\s+to\s+)?(0\.\d+)|(?<![\w.])(0\.\d+)\.0\b(?!\.\d)", text
     )
-    return bool(re.search(r"(?i)earlier[\s#]+release", text)) or any(
+    return bool(re.search(r"(?i)(earlier|older)[\s#]+release", text)) or any(
         numbers_of(one or other)[:2] < previous for one, other in found
     )
 

@@ -64,12 +64,9 @@ class PageCursors:
         self.size = int(size.type.choices[0])
         self._row = row.type
         self._order = ""
-        """The order, such as "-at" for `by="-at"`.  It stays empty with an older node, which does
-        not send it.
-        """
+        """The order, such as "-at" for `by="-at"`.  Stored rules may not tell it."""
         self._places = list[int]()
-        """The column positions, in the order in which they are compared.  Empty with an older node.
-        """
+        """The column positions, in the order in which they are compared, if the order is known."""
         self._sorted: tuple[tuple[int, bool], ...] = ((0, False),)
         """The position of each sort column, and whether it descends."""
         self._input = sorted_input(query)

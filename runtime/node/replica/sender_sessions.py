@@ -48,7 +48,7 @@ def sender_prefixes(program: ir.Program) -> list[str]:
 
 
 def session_tables(program: ir.Program) -> list[str]:
-    """Return the tables that hold the session.  The senders of older releases have none."""
+    """Return the tables that hold the session.  Stored rules may have none."""
     names = {collection.name for collection in program.collections}
     return [prefix + SESSION for prefix in sender_prefixes(program) if prefix + SESSION in names]
 

@@ -129,8 +129,8 @@ class Editor:
             )
         if EDIT not in node.collections:
             raise BloomishError(
-                f"{node.address} runs the rules of an older release",
-                fix="update bloomish on all machines first",
+                f"{node.address} still runs its stored rules, which cannot take edits",
+                fix="start all replicas with this release, so that they switch",
             )
         ((version,),) = await node.contents(VERSION)
         # Read the program again, after the version.  Otherwise an upgrade in between would label
