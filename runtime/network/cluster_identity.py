@@ -12,9 +12,9 @@ class Origin(NamedTuple):
     """Which cluster a node belongs to.
 
     A cluster gets an identity when it is founded, and another one when it is restored.  A stored
-    cluster may have been founded with the identity "".  Such a cluster later adopts a real
-    identity through its log.  HELLO and WELCOME carry the adopted identity in a separate field,
-    because old nodes and clients must go on seeing "".
+    cluster may have been founded with the identity "", and so is a log that an edit adds.  Such a
+    log later adopts a real identity.  HELLO and WELCOME carry the adopted identity in a separate
+    field, because old nodes and clients must go on seeing "".
     """
 
     identity: str | None = None
@@ -33,7 +33,7 @@ class Origin(NamedTuple):
 
     def is_foreign_to(self, other: Origin) -> bool:
         """Return whether two nodes are known to belong to different clusters."""
-        if self.identity is None or other.identity is None:
+        if self.identity is None or other.identity is None or self.name == other.name:
             return False
         have_adopted = bool(self.adopted and other.adopted)
         return self.identity != other.identity or (have_adopted and self.adopted != other.adopted)

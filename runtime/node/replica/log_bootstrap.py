@@ -17,15 +17,15 @@ A replica may first wait for an operator: see `bootstrap_wait.py`.
 
 A cluster has one identity, however many logs it has.  A replica takes the identity from any other
 replica that has it.  If no replica has it, the founders of the first log derive it from the name of
-the first disk, and the founders of other logs wait for them.  A cluster that has begun without an
-identity adopts one in the same way, but through its logs.
+the first disk, and the founders of other logs wait for them.  A log that has begun without an
+identity adopts one in the same way, but as an entry.  So does a log that an edit has added.
 """
 
 from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from hashlib import blake2b
 from secrets import token_hex
@@ -174,7 +174,7 @@ class LogBootstrap:
                     return False
             # A founder that has begun meanwhile may have derived the identity from an earlier disk
             # of the first replica, which this replica has never seen.
-            known = await self._ask_other_replicas(self._others, lambda origin: origin.identity)
+            known = await self._known_identity()
             if known is None:
                 known = _derive_name("identity", self.disks[min(self._first_log)])
             self._save_identity(known)
@@ -185,33 +185,39 @@ class LogBootstrap:
                 task.cancel()
 
     async def identity_to_adopt(self) -> str:
-        """Return the identity that another log of the cluster has adopted, or else a new one."""
-        return await self._ask_other_replicas(
-            [], lambda origin: origin.adopted or None
-        ) or token_hex(8)
-
-    async def _ask_other_replicas(
-        self, others: Sequence[str], read: Callable[[Origin], str | None]
-    ) -> str | None:
-        """Ask other replicas, and return the first answer that is not None.
-
-        If nobody has such an answer, a replica of the cluster's first log returns None.  Replicas
-        of other logs keep asking.
-        """
-        asked = [*others, *(self._neighbours if self._is_first else self._first_log)]
-        if not self.begun:
-            asked = [node for node in asked if role_name(node) not in self._ignored_roles]
-
-        async def question(node: RemoteNode) -> str | None:
-            return read(node.origin)
-
+        """Return the identity of another log of the cluster, or a new one if no log has any."""
+        roles = {*map(role_name, self._neighbours)}
         while True:
-            for known in (await ask_all_nodes(self._context, asked, question)).values():
-                if known is not None:
-                    return known
+            origins = await self._origins_of(self._neighbours)
+            if known := next(filter(None, (origin.name for origin in origins.values())), None):
+                return known
+            if self._is_first and roles == {*map(role_name, origins)}:
+                return token_hex(8)
+            await asyncio.sleep(REACH)
+
+    async def _known_identity(self) -> str | None:
+        """Return the identity that another replica has.
+
+        If nobody has one, a replica of the cluster's first log returns None.  Replicas of other
+        logs keep asking.
+        """
+        asked = [*self._others, *(self._neighbours if self._is_first else self._first_log)]
+        asked = [node for node in asked if role_name(node) not in self._ignored_roles]
+        while True:
+            for origin in (await self._origins_of(asked)).values():
+                return origin.identity
             if self._is_first:
                 return None
-            await asyncio.sleep(REACH if self.begun else RETRY)
+            await asyncio.sleep(RETRY)
+
+    async def _origins_of(self, replicas: Sequence[str]) -> dict[str, Origin]:
+        """Return the origins of those replicas that answer, and have one."""
+
+        async def question(node: RemoteNode) -> Origin:
+            return node.origin
+
+        answers = await ask_all_nodes(self._context, replicas, question)
+        return {name: origin for name, origin in answers.items() if origin.identity is not None}
 
     def _save_identity(self, identity: str) -> None:
         self._context.identity = identity
