@@ -16,12 +16,13 @@ unless a rule, a line or an exception drops one.  The plan's ledger lists these 
 `audit/` then checks the plan against the guarantees.  All that is done for each component alone:
 see `plan/component_plans.py`.
 
-A plan is made a second time for three reasons, which show only in the finished plan:
+A plan is made a second time for four reasons, which show only in the finished plan:
 
 - It is refused, or waits for quiescence, because a read has got an order.  The read gets a seal.
 - It takes a message apart that the rules need whole.  Only the queue or log says which messages
   these are.  They stay apart if the prover or the audit objects to whole ones.
 - It lacks a log or a queue that a store has, because the author has since accepted the race.
+- It has several logs or commits, so each needs a name: see `plan/mechanism_names.py`.
 
 Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020).
 """
@@ -61,6 +62,7 @@ from bloomish.analysis.coordination.plan.coordination_plan import (
 )
 from bloomish.analysis.coordination.plan.joined_result import renumbered
 from bloomish.analysis.coordination.plan.ledger import IN_MEMORY, ONCE_IN_MEMORY, subjects_with
+from bloomish.analysis.coordination.plan.mechanism_names import paths_for_several
 from bloomish.analysis.coordination.plan.plan_in_progress import (
     AnalysedDeployment,
     PlanAttempt,
@@ -73,6 +75,7 @@ from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.coordination.plan_checks import check_plan
 from bloomish.analysis.coordination.seal.seal_selection import ordered_reads
 from bloomish.analysis.coordination.waits.mechanism import Quiescence
+from bloomish.analysis.dependency_graph import DependencyGraph
 from bloomish.analysis.ghost_collections import without_ghosts
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.verdicts.accepted_races import without_accepting_lines
@@ -107,6 +110,14 @@ def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Co
     """Insert coordination into a deployment.  The request may hold what a store has."""
     if any(is_uncompiled_service(role.program) for role in deployed.deployment.roles):
         return _coordinate_services(deployed)
+    found = _plan_of_all(deployed, request)
+    declared = [*DependencyGraph(deployed.deployment).nodes]
+    if found.runs and (paths := paths_for_several(found.steps, request.kept, declared)):
+        return _plan_of_all(deployed, replace(request, kept=request.kept | StoredPlan(paths=paths)))
+    return found
+
+
+def _plan_of_all(deployed: CompiledCluster, request: PlanRequest) -> Coordinated:
     by_components = partial(joined_plans, deployed, request, coordinate_as_one)
     if request.kept.queue_paths or not request.option:
         return by_components() or coordinate_as_one(deployed, request)
@@ -128,7 +139,7 @@ def coordinate_as_one(deployed: CompiledCluster, request: PlanRequest) -> Coordi
     found = _plan_with_whole_messages(start, request)
     if start.inference.system.accepting_lines and _lacks_stored_order(found.plan, request):
         # A store keeps its log, even if the author has since accepted the race that it settles.
-        return coordinate_deployment(without_accepting_lines(deployed), request)
+        return _plan_of_all(without_accepting_lines(deployed), request)
     before = written.labelled_report()  # its points have the ids of `check`
     plan = renumbered(found, before, found.after)
     asked = (*plan.questions, *about_marks_of_a_start(written.inference.system))

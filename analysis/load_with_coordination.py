@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache
@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from bloomish.analysis.audit.required_guarantees import one_for_each_rule
 from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
 from bloomish.analysis.coordination.editing.steps import steps_of, with_steps
+from bloomish.analysis.coordination.plan.mechanism_names import names_of
 from bloomish.analysis.coordination.plan.plan_file import plan_file_of, read_saved_plan, saving_help
 from bloomish.analysis.coordination.plan.rule_locations import RuleLocations
 from bloomish.analysis.coordination.plan.saved_plan import (
@@ -159,7 +160,10 @@ def _plan_like_saved(plain: Target, spec: TargetSpec, saved: SavedPlan) -> Coord
         again = plan_to_save(as_deployment(plain), found, spec)
         if (again.result, again.choices) == (saved.result, saved.choices):
             return found
-    return coordinate_or_raise(plain, spec, kept=saved.choices)
+    kept = saved.choices
+    with suppress(LookupError, TypeError, ValueError):  # the steps may have been edited
+        kept |= names_of(saved.steps)
+    return coordinate_or_raise(plain, spec, kept=kept)
 
 
 def has_applied_saved_plan(target: Target) -> bool:
@@ -190,15 +194,25 @@ def require_no_gap(target: Target, needer: str, gaps: Iterable[str]) -> None:
 
 def plan_to_save(source: CompiledCluster, found: Coordinated, spec: TargetSpec) -> SavedPlan:
     """Return the plan that has coordinated a deployment, as data."""
+    return _saved_plan(source, *deployment_and_warnings(found, spec))
+
+
+def plan_of_target(target: Target) -> SavedPlan:
+    """Return the plan with which a target has been loaded, as data."""
+    from bloomish.analysis.check_pipeline import as_deployment
+
+    assert target.cluster is not None
+    return _saved_plan(as_deployment(target.as_written()), target.cluster, target.warnings)
+
+
+def _saved_plan(
+    source: CompiledCluster, deployed: CompiledCluster, warnings: tuple[str, ...]
+) -> SavedPlan:
     from bloomish.analysis.coordination.plan.plan_application import choices_of
 
-    return SavedPlan(
-        deployment_digest(source.deployment),
-        found.steps,
-        deployment_digest(found.deployed.deployment),
-        choices_of(source, found.steps),
-        deployment_and_warnings(found, spec)[1],
-    )
+    before, after = (deployment_digest(one.deployment) for one in (source, deployed))
+    steps = steps_of(deployed)
+    return SavedPlan(before, steps, after, choices_of(source, steps), warnings)
 
 
 def load_for_simulation(
@@ -364,10 +378,8 @@ def deployment_and_warnings(
     """Return a coordinated deployment, and the warnings that `coordinate` would print."""
     plan = found.plan
     warnings = [
-        f"WARNING: {insertion.role} has one log, not {spec.shards}: "
-        + plan.rule_locations.rewrite(insertion.why_whole, insertion.roles)
-        for insertion in plan.insertions
-        if insertion.whole
+        f"WARNING: {role} has one log, not {spec.shards}: {why}"
+        for role, why in unsharded_logs(found)
     ]
     broken = plan.broken_guarantees
     warnings += (f"WARNING: {BROKEN_GUARANTEE * (one in broken)}{one}" for one in plan.warnings)
@@ -379,6 +391,15 @@ def deployment_and_warnings(
     return with_steps(found.deployed, found.steps), tuple(
         map(plan.rule_locations.rewrite, warnings)
     )
+
+
+def unsharded_logs(found: Coordinated) -> Iterator[tuple[str, str]]:
+    """Yield each role whose log cannot have the shards that were asked for, with the reason."""
+    from bloomish.analysis.coordination.order.mechanism import Order  # late: slow to import
+
+    for one in found.plan.insertions:
+        if isinstance(one, Order) and one.whole:
+            yield one.role, found.plan.rule_locations.rewrite(one.why_whole, one.roles)
 
 
 def missing_coordination_warning(target: Target) -> str:

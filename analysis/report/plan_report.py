@@ -8,14 +8,14 @@ from typing import Any
 from bloomish.analysis.audit.required_guarantees import one_for_each_rule
 from bloomish.analysis.convergence.unreplicated_inputs import local_input_warnings
 from bloomish.analysis.coordinate import Coordinated
-from bloomish.analysis.coordination.order.mechanism import Consensus
+from bloomish.analysis.coordination.order.mechanism import Consensus, Order
 from bloomish.analysis.coordination.plan.coordination_plan import (
-    ATTRIBUTE_DEFAULTS,
     CoordinationPlan,
     Insertion,
     Proposal,
 )
 from bloomish.analysis.coordination.plan.rule_locations import without_repeated_files
+from bloomish.analysis.coordination.waits.mechanism import Watermark
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.proofs.replica_agreement_steps import SKIPPED
 from bloomish.analysis.report.idle_traffic import idle_traffic
@@ -42,9 +42,10 @@ PROTOCOL_HINT = (
 )
 INSERTION_KEYS = (
     *("mechanism", "role", "points", "rules", "entries", "gate", "inserted", "has_log"),
-    *("to_replicate", *ATTRIBUTE_DEFAULTS),
+    *("to_replicate", "together", "apart", "agreed", "unordered", "bundled", "timers", "layout"),
+    *("reclaimed", "growing", "checked_keys", "unread", "only_sender", "whole", "waits", "shards"),
 )
-"""The attributes of an insertion that JSON shows, besides its texts and its price."""
+"""The attributes that JSON shows if an insertion has them, besides its texts and its price."""
 
 
 def render(coordinated: Coordinated, details: bool = False) -> str:
@@ -87,13 +88,15 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
 
 def _insertion_data(coordinated: Coordinated, insertion: Insertion) -> dict[str, Any]:
     rewrite = coordinated.plan.rule_locations.rewrite
-    return {
-        **{key: getattr(insertion, key) for key in INSERTION_KEYS},
+    data = {key: getattr(insertion, key) for key in INSERTION_KEYS if hasattr(insertion, key)}
+    if isinstance(insertion, Order):
+        data["why_layout"] = rewrite(insertion.why_layout)
+        data["why_whole"] = rewrite(insertion.why_whole, insertion.roles)
+    elif isinstance(insertion, Watermark):
+        data["windows"] = [rewrite(window, insertion.roles) for window in insertion.windows]
+    return data | {
         "what": rewrite(insertion.what, insertion.roles),
         "reasons": located_reasons(coordinated, insertion),
-        "why_layout": rewrite(insertion.why_layout),
-        "why_whole": rewrite(insertion.why_whole, insertion.roles),
-        "windows": [rewrite(window, insertion.roles) for window in insertion.windows],
         "warning": rewrite(insertion.warning),
         "price": as_json(insertion.price),
         "only_not_proved": is_only_unproved(insertion, coordinated.before),

@@ -1,5 +1,6 @@
 """`bloomish coordinate`: inserts coordination into a program."""
 
+import asyncio
 import json
 import os
 import sys
@@ -11,14 +12,16 @@ import click
 from bloomish import ir
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
-from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.plan.plan_application import OtherResult, apply_plan
 from bloomish.analysis.coordination.plan.plan_file import write_saved_plan
 from bloomish.analysis.coordination.plan.saved_plan import SavedPlan
+from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
     coordinate_and_share,
     missing_coordination_warning,
+    plan_of_target,
     plan_to_save,
+    unsharded_logs,
 )
 from bloomish.analysis.report.plan_report import as_data, render
 from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, IntegerType
@@ -27,7 +30,9 @@ from bloomish.cli.progress import showing_progress
 from bloomish.cli.show import as_source_text
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.json import to_json
+from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.plan_validation import note_validated_plan
+from bloomish.runtime.node.replica.recorded_choices import load_if_choices_differ
 from bloomish.runtime.simulation.explain.service_role_split import TargetParts, split_target
 from bloomish.runtime.simulation.explore.check_with_counterexamples import add_races
 from bloomish.runtime.simulation.explore.plan_refutation import test_coordinated_plan
@@ -51,6 +56,12 @@ ALONE = "nothing is inserted into a cluster that has a service; give it a cluste
     "--save-plan",
     is_flag=True,
     help="Write the plan to NAME.plan.json. Nodes and simulations then use that plan.",
+)
+@click.option(
+    "--against",
+    metavar="CLUSTER",
+    help="With --save-plan: keep the logs, queues and commits of the running cluster in this "
+    "cluster file, so that none of its nodes has to plan the edit.",
 )
 @click.option(
     "--strict",
@@ -77,6 +88,7 @@ def coordinate(
     plan: bool,
     details: bool,
     save_plan: bool,
+    against: str | None,
     strict: bool,
     mechanism: str | None,
     shards: int,
@@ -105,7 +117,10 @@ def coordinate(
     """
     plan = plan or details
     loaded = load(target)
-    if (parts := split_target(loaded)) is not None:
+    parts = split_target(loaded)
+    if against and (parts is not None or not save_plan):
+        raise click.UsageError("--against needs --save-plan, and a Program.")
+    if parts is not None:
         if mechanism or shards != 1:
             raise BloomishError(
                 "--with and --shards are for a Program; a service always has one log",
@@ -118,6 +133,7 @@ def coordinate(
             fix="name the nodes in the file, as in `cluster = Cluster(replica=Shop * 3)`",
         )
     spec = TargetSpec(target, True, mechanism or "", shards)
+    kept = _choices_of_cluster(against) if against else StoredPlan()
     with showing_progress():
         coordinated = test_coordinated_plan(coordinate_and_share(loaded, spec, replicas), loaded)
         before, unwritten = as_deployment(loaded, replicas), coordinated.plan.unwritten_lines
@@ -151,23 +167,30 @@ def coordinate(
             click.echo("bloomish: the plan is not saved: rules are still flagged", err=True)
         return 1
     if save_plan:
-        file = _save_plan(loaded, spec, coordinated)
+        file = _save_plan(loaded, spec, plan_to_save(before, coordinated, spec))
+        if keeping := load_if_choices_differ(spec, kept):
+            _save_plan(loaded, spec, plan_of_target(keeping))
+            note = f"the saved plan keeps the mechanisms of {against}, unlike that of a new cluster"
+            click.echo(f"{coordinated.plan.name}: {note}", err=form == "json")
         click.echo(f"{coordinated.plan.name}: the plan is in {file}", err=form == "json")
     if output is not None:
         _write_output(output, coordinated.deployed.deployment)
     elif not only_plan:
         click.echo(as_source_text(coordinated.deployed.deployment), nl=False)
-        for insertion in coordinated.plan.insertions:
-            if insertion.whole:
-                why = coordinated.plan.rule_locations.rewrite(insertion.why_whole, insertion.roles)
-                click.echo(f"bloomish: {insertion.role} has one log: {why}", err=True)
+        for role, why in unsharded_logs(coordinated):
+            click.echo(f"bloomish: {role} has one log: {why}", err=True)
     return status
 
 
-def _save_plan(loaded: Target, spec: TargetSpec, coordinated: Coordinated) -> Path:
+def _choices_of_cluster(cluster_file: str) -> StoredPlan:
+    from bloomish.runtime.operate.cluster_choices import running_choices  # slow to import
+
+    return asyncio.run(running_choices(ClusterFile.read(cluster_file)))
+
+
+def _save_plan(loaded: Target, spec: TargetSpec, saved: SavedPlan) -> Path:
     """Write the plan of a program into its file, after a test that its steps give its rules."""
     source = as_deployment(loaded)
-    saved = plan_to_save(source, coordinated, spec)
     try:
         apply_plan(source, SavedPlan.from_data(json.loads(json.dumps(saved.as_data()))))
     except OtherResult as fault:

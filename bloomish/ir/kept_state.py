@@ -1,8 +1,8 @@
 """Tells what a node keeps for its own rules from what a plan keeps only for its messages.
 
 A plan gives every node FIFO channels and a queue, unless it knows that they are not needed.  Such
-a queue has the path `serial`, and holds only arrivals that have not had their turn yet.  A node
-with nothing else on its disk may run without one, and may come back with an empty one.
+a queue has a path that begins with `serial`, and holds only arrivals that have not had their turn
+yet.  A node with nothing else on its disk may run without one, and may come back with an empty one.
 """
 
 from bloomish.ir.inserted_waits import outermost_path
@@ -14,13 +14,14 @@ SERIAL = "serial"
 
 
 def is_serial_queue(path: str) -> bool:
-    return path.rstrip("0123456789") == SERIAL
+    return path.partition("_")[0].rstrip("0123456789") == SERIAL
 
 
 @once_per_program
 def serial_queues(program: Program) -> frozenset[str]:
     """Return the paths of the inserted queues that only let a node take one message at a time."""
-    paths = {outermost_path(rule.head) for rule in program.rules if rule.origin == ORDER}
+    heads = (rule.head for rule in program.rules if rule.origin == ORDER)
+    paths = {outermost_path(head) for head in heads if head.endswith(".submit")}
     return frozenset(filter(is_serial_queue, paths))
 
 

@@ -18,6 +18,8 @@ from bloomish.analysis.load_with_coordination import (
     load_with_steps,
 )
 from bloomish.ir.whole_channels import whole_channels
+from bloomish.runtime.earlier_releases.store_choices import NUMBERED
+from bloomish.runtime.node.replica.recorded_choices import with_stored_names
 from bloomish.runtime.store.upgrade import CHOICES, saved_note
 from bloomish.targets.program_loading import Target, load
 from bloomish.targets.target_spec import TargetSpec
@@ -58,11 +60,11 @@ def earlier_plans(spec: TargetSpec, choices: StoredPlan) -> Iterator[Target]:
     from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
 
     plain = load(spec.text)
-    request = PlanRequest(shards=spec.shards, kept=choices)
+    request = PlanRequest(shards=spec.shards, kept=replace(choices, paths={}) | NUMBERED)
     for one in (request, replace(request, seals_reads=True)):
         if (found := coordinate_as_one(as_deployment(plain), one)).runs:
             warnings = deployment_and_warnings(found, spec)[1]
             if target := load_with_steps(plain, spec, found.steps, warnings):
                 yield target
     with suppress(CannotBeCoordinated):
-        yield load_target(replace(spec, mechanism="paxos"))
+        yield with_stored_names(load_target(replace(spec, mechanism="paxos")), NUMBERED)

@@ -5,9 +5,11 @@ from pathlib import Path
 
 from bloomish.analysis.load_with_coordination import load_target
 from bloomish.runtime.earlier_releases.format_2 import read_format_2
+from bloomish.runtime.earlier_releases.store_choices import NUMBERED
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.inserted_mechanisms import durable_modules, stored_mechanisms
 from bloomish.runtime.node.replica.program_versions import Version, program_version
+from bloomish.runtime.node.replica.recorded_choices import with_stored_names
 from bloomish.targets.roles_and_nodes import target_roles
 
 
@@ -20,7 +22,7 @@ def with_logs_of_format_2(newest: Version, file: ClusterFile, path: Path) -> Ver
         newest.program
     ):
         return newest
-    target = load_target(replace(file.spec, mechanism="paxos"))
+    target = with_stored_names(load_target(replace(file.spec, mechanism="paxos")), NUMBERED)
     role = target_roles(target, tuple(file.nodes)).role_of_node(path.stem)
     kept = stored_mechanisms(role.program, path.stem)
     return replace(program_version(role.program, role.externals), kept=kept)

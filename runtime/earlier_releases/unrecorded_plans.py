@@ -16,7 +16,7 @@ from bloomish.ir.pipe_collection_names import PIPES
 from bloomish.ir.rule_origins import ATOMIC_COMMIT, ORDER
 from bloomish.notation.printer_layout import INSERTED
 from bloomish.runtime.earlier_releases.seal_plans import with_stored_seals
-from bloomish.runtime.earlier_releases.store_choices import predates
+from bloomish.runtime.earlier_releases.store_choices import NUMBERED, predates
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.replica.inserted_mechanisms import (
@@ -66,7 +66,7 @@ def with_unrecorded_plan(
             log.warning("%s %s\n  help: %s", name, remark, MIGRATE)
     except ChangedFunction:  # that is an edit, too
         return None
-    kept = recorded_choices(path)
+    kept = recorded_choices(path) | NUMBERED
     planned = newest.planned or load_with_steps(plain, file.spec, (), ())  # today's is refused
     return replace(version, kept=kept, cluster_parts=kept.parts, planned=planned)
 

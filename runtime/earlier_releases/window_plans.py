@@ -22,6 +22,7 @@ from bloomish.checks.watermark_lookup import declared_watermarks
 from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.program_versions import Version, planned_version
+from bloomish.runtime.node.replica.recorded_choices import stored_names
 from bloomish.runtime.node.replica.stored_rules import StoredRules
 from bloomish.runtime.store.window_compatibility import has_same_windows
 from bloomish.targets.roles_and_nodes import target_roles
@@ -39,18 +40,19 @@ KEPT_LOOKUPS = (
 
 def with_stored_windows(newest: Version, file: ClusterFile, stored: StoredRules) -> Version:
     """Return the program with the waits of an earlier release, if only these fit the store."""
-    name, _, saved = stored
+    name, path, saved = stored
     if saved is None or not file.spec.coordinate:
         return newest
     if not (inserted_paths(newest.program) or declared_watermarks(newest.program)):
         return newest
     if has_same_windows(saved, newest.program):
         return newest
+    names = stored_names(path)
     for kept, remark in (
         (StoredPlan(has_eager_lookups=True), KEPT_LOOKUPS),
         (StoredPlan(takes_first_windows=True), STORED_WINDOWS_REMARK),
     ):
-        if (target := load_with_stored_plan(file.spec, kept)) is None:
+        if (target := load_with_stored_plan(file.spec, kept | names)) is None:
             continue
         declared = target_roles(target, tuple(file.nodes))
         role = declared.role_of_node(name)

@@ -82,6 +82,7 @@ from bloomish.runtime.node.replica.log_discovery import (
 )
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
 from bloomish.runtime.node.replica.node_plan import load_node_program, load_with_kept_calls, replay
+from bloomish.runtime.node.replica.peer_requests import context_before_start
 from bloomish.runtime.node.replica.plan_record import record_plan
 from bloomish.runtime.node.replica.program_versions import (
     Version,
@@ -735,8 +736,7 @@ async def _announce_loading(file: ClusterFile, name: str, data: Path) -> None:
         with suppress(OSError):  # opening the store will report it
             size += (data / f"{name}{ending}").stat().st_size
     if size >= store_loading_progress.LARGE:
-        credentials = Credentials.from_folder(file.tls, name) if file.tls else None
-        context = ConnectionContext(name, file.directory, 0, ConnectionLimits(), credentials)
+        context = context_before_start(file, name)
         await store_loading_progress.announce_loading(context, store_loading_progress.STORE, size)
 
 

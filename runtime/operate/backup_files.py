@@ -33,6 +33,8 @@ ZIP = b"PK\3\4"
 """The first bytes of a backup of several groups."""
 NODES = "nodes.json"
 """Only a backup of all nodes has this file: see `cluster_backup.py`."""
+MODE = "coordinate"
+"""The key in that file which says whether the nodes ran coordinated."""
 
 
 class OpenedBackup(NamedTuple):

@@ -46,6 +46,7 @@ from bloomish.runtime.node.status.health import has_votes, lost_majority_fix
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import fetch_all_copies, run_in_thread
 from bloomish.runtime.operate.backup_files import (
+    MODE,
     NODES,
     open_backup,
     suppress_marker_warning,
@@ -264,6 +265,7 @@ def _write_archive(
             path.unlink()
         nodes = [*map(declared.node_of_process, sources)]
         about = {"format": FORMAT, "nodes": nodes, "rosters": _fixed_rosters(declared)}
+        about[MODE] = bool(declared.target.spec.coordinate)
         archive.writestr(NODES, json.dumps(about))
     return rows, replace_backup(draft, marks, target)
 

@@ -17,6 +17,8 @@ from typing import Any
 from zipfile import BadZipFile, ZipFile
 
 from bloomish import ir
+from bloomish.analysis.coordination.editing.steps import steps_of
+from bloomish.analysis.coordination.plan.mechanism_names import names_of
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import CannotBeCoordinated, load_target
 from bloomish.analysis.precomputed_plan import SPEC
@@ -31,8 +33,10 @@ from bloomish.runtime.earlier_releases.export_plans import (
     is_planned_alone,
     with_split_messages,
 )
+from bloomish.runtime.earlier_releases.store_choices import NUMBERED
 from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.adopted_plan import node_version
 from bloomish.runtime.node.replica.cluster_mode import mode_of_stores, with_mode
 from bloomish.runtime.node.replica.inserted_mechanisms import dropped_coordination
@@ -43,15 +47,16 @@ from bloomish.runtime.node.replica.recorded_choices import (
     load_if_choices_differ,
     recorded_choices,
     recorded_rules,
+    stored_names,
 )
 from bloomish.runtime.node.safety_checks.plan_handshake import NodeChoices
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import has_one_log
-from bloomish.runtime.operate.backup_files import SQLITE, is_archive
+from bloomish.runtime.operate.backup_files import MODE, NODES, SQLITE, is_archive
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster.status_polling import STATUS_TIMEOUT, as_operator
 from bloomish.runtime.store.upgrade import CHOICES, saved_program
-from bloomish.targets.program_loading import load
+from bloomish.targets.program_loading import Target, load
 from bloomish.targets.roles_and_nodes import Roles, target_roles
 
 _LINE_START = '{"table": "'
@@ -88,48 +93,66 @@ async def _told_choices(file: ClusterFile) -> list[NodeChoices | None]:
 
 async def as_it_runs(file: ClusterFile) -> tuple[ClusterFile, StoredPlan]:
     """Return a file with the mode in which its nodes run, and the choices of their plan."""
-    new = with_mode(file)
-    answers = await _told_choices(file) if _has_inserted_plan(new) else []
+    new = with_mode(file, plain=(plain := load(file.spec.text)))
+    answers = await _told_choices(file) if _is_planned(new, plain) else []
     if new.has_default_mode and answers and not any(answers):
         return file, StoredPlan()
     return new, reduce(or_, (told.plan for told in answers if told), StoredPlan())
+
+
+async def running_choices(file: ClusterFile) -> StoredPlan:
+    """Return the choices of a running plan.  Raise BloomishError unless each role tells its own."""
+    answers = [told for told in await _told_choices(file) if told]
+    if silent := {*map(role_name, file.nodes)} - {told.role for told in answers}:
+        raise BloomishError(
+            f"no node of {', '.join(sorted(silent))} has told its plan",
+            fix="name the file of a coordinated cluster in which a node of each role runs",
+        )
+    return reduce(or_, (told.plan for told in answers))
 
 
 def with_mode_of_backup(file: ClusterFile, backup: Path) -> ClusterFile:
     """Return a file with the mode of the nodes that have written a backup or a store."""
     if not (new := with_mode(file)).has_default_mode or not backup.is_file():
         return new
+    found = mode_of_stores([backup]) if _is_store(backup) else _mode_of_archive(backup)
+    return file if found is False else new
+
+
+def _is_store(backup: Path) -> bool:
     with backup.open("rb") as content:
-        is_store = content.read(len(SQLITE)) == SQLITE
-    # A look into a store may create files beside it.  An export is no archive, and tells no mode.
-    with TemporaryDirectory() as folder, suppress(BadZipFile, EOFError, ValueError):
-        if is_store:
-            copy = backup.copy(Path(folder, "copy.sqlite"))
-        else:
-            with ZipFile(backup) as archive:
-                stores = (one for one in archive.infolist() if one.filename.endswith(".sqlite"))
-                copy = Path(archive.extract(min(stores, key=lambda one: one.file_size), folder))
-        return with_mode(file, mode_of_stores([copy]))
-    return new
+        return content.read(len(SQLITE)) == SQLITE
+
+
+def _mode_of_archive(backup: Path) -> bool | None:
+    """Return the mode that an archive notes, or else that of its smallest store."""
+    # An export is no archive, and tells no mode.
+    with suppress(BadZipFile, EOFError, ValueError), ZipFile(backup) as archive:
+        if NODES in archive.namelist() and MODE in (about := json.loads(archive.read(NODES))):
+            return bool(about[MODE])
+        stores = (one for one in archive.infolist() if one.filename.endswith(".sqlite"))
+        with TemporaryDirectory() as folder:
+            smallest = min(stores, key=lambda one: one.file_size)
+            return mode_of_stores([Path(archive.extract(smallest, folder))])
+    return None
 
 
 def backup_roles(backup: Path, file: ClusterFile) -> Roles:
     """Return roles that have the tables in the backup of one log, in a store, or in an export."""
-    if not _has_inserted_plan(file) or is_archive(backup):
+    if not _is_planned(file) or is_archive(backup):
         return roles_with_choices(file, StoredPlan())
-    with backup.open("rb") as content:
-        is_store = content.read(len(SQLITE)) == SQLITE
-    if not is_store:
+    if not _is_store(backup):
         return Export.read(file_lines(backup), file).roles(file)
     node, saved = recorded_rules(backup)
-    if saved is None or node not in file.nodes:
-        return roles_with_choices(file, recorded_choices(backup))
+    kept = recorded_choices(backup) | stored_names(backup)
+    if saved is None or node not in file.nodes or file.spec.mechanism:
+        return roles_with_choices(file, kept)
 
     def fits(declared: Roles) -> bool:
         program = declared.role_of_node(node).program
         return not dropped_coordination(saved, program)
 
-    return _fitting_roles(file, recorded_choices(backup), fits)
+    return _fitting_roles(file, kept, fits)
 
 
 def _fitting_roles(
@@ -157,7 +180,9 @@ def add_choices(lines: Iterable[str], store: Path) -> Iterator[str]:
     plan: dict[str, object] = {}
     if (record := recorded_plan(store)) and (record.steps or record.has_own_rules):
         plan[PLAN] = record.as_data()
-    if (choices := recorded_choices(store).as_data()) or plan:
+    has_steps = record and not record.has_own_rules
+    names = StoredPlan(paths={} if has_steps else stored_names(store).paths)
+    if (choices := (recorded_choices(store) | names).as_data()) or plan:
         plan[CHOICES] = choices | {JOINED: True} if is_planned_alone(store) else choices
     marked = {table.name for table in TABLES}
     done = {PIPES}
@@ -217,9 +242,12 @@ class Export:
 
     def roles(self, file: ClusterFile) -> Roles:
         """Return the roles of a plan with the exported choices and tables."""
-        if not (self.tables and _has_inserted_plan(file)):
+        if not (self.tables and _is_planned(file)):
             return roles_with_choices(file, StoredPlan())
-        kept = self.choices
+        steps = self.record.steps if self.record and not self.record.has_own_rules else ()
+        kept = self.choices | (names_of(steps) if steps else NUMBERED)
+        if file.spec.mechanism:
+            return roles_with_choices(file, kept)
         is_early = self.record.has_own_rules if self.record else not self.is_planned_alone
         is_early &= file.spec != SPEC  # that plan comes with the package
         if is_early and not kept.whole:
@@ -237,10 +265,8 @@ def version_for_import(file: ClusterFile, store: Path, lines: Iterable[str]) -> 
     A store that exists goes on with its plan, as its peers do.  A new one gets the exported plan.
     """
     node = store.stem
-    file = with_mode(file, mode_of_stores([store]))
-    if not file.spec.coordinate or any(
-        one.program.service for one in load(file.spec.text).programs
-    ):
+    file = with_mode(file, mode_of_stores([store]), plain := load(file.spec.text))
+    if not _is_planned(file, plain):
         return _alone(load_node_program(file, node)[1])
     export = Export.read(lines, file)
     if saved_program(store):
@@ -248,11 +274,13 @@ def version_for_import(file: ClusterFile, store: Path, lines: Iterable[str]) -> 
             running = _alone(load_node_program(file, node, store.parent)[1])
             if export.fits(running.program):
                 return running
-    if export.record and export.record.is_for(plain := load(file.spec.text), file.spec):
+    if export.record and export.record.is_for(plain, file.spec):
         return _alone(replay(export.record, plain, file, node)[1])
-    version = node_version(export.roles(file), node)
+    version = node_version(declared := export.roles(file), node)
+    if not (export.tables and (cluster := declared.target.cluster)):
+        return version
     # Without a record, the first start finds out whether the store keeps a plan.
-    return replace(version, planned=None) if export.tables else version
+    return replace(version, planned=None, kept=names_of(steps_of(cluster)))
 
 
 def _alone(version: Version) -> Version:
@@ -260,7 +288,8 @@ def _alone(version: Version) -> Version:
     return version.hosted or version
 
 
-def _has_inserted_plan(file: ClusterFile) -> bool:
-    if not file.spec.coordinate or file.spec.mechanism:
+def _is_planned(file: ClusterFile, plain: Target | None = None) -> bool:
+    """Return whether the planner coordinates a cluster.  A service has a compiler instead."""
+    if not file.spec.coordinate:
         return False
-    return not any(compiled.program.service for compiled in load(file.spec.text).programs)
+    return not any(one.program.service for one in (plain or load(file.spec.text)).programs)

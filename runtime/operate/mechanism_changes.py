@@ -1,5 +1,6 @@
 """Says which mechanisms an edit adds to a coordinated program or removes, and if that can roll."""
 
+import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -123,7 +124,7 @@ def _mechanisms(role: str, program: ir.Program) -> dict[str, str]:
     declared = {collection.name for collection in program.collections}
     found = {f"the log of {owner}": WHILE_IDLE for owner in plan.logs}
     for owner, path in plan.logs.items():
-        shards = sum(name.startswith(f"{path}_") and name.endswith(".submit") for name in declared)
+        shards = sum(bool(re.fullmatch(rf"{path}_\d+(\..+)?\.submit", name)) for name in declared)
         found |= {f"{shards} shards of the log of {owner}": WHILE_IDLE} if shards else {}
     if plan.queues or plan.has_two_queues:
         found["a queue"] = WHILE_IDLE if queue_scopes(program) - serial_queues(program) else ROLLS

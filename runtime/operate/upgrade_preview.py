@@ -17,7 +17,7 @@ from zipfile import BadZipFile, ZipFile
 
 from bloomish import ir
 from bloomish.analysis.coordination.editing.steps import steps_of
-from bloomish.analysis.coordination.plan.saved_plan import places_of
+from bloomish.analysis.coordination.plan.mechanism_names import names_of
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
     load_target,
@@ -56,7 +56,6 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     transaction_parts,
 )
 from bloomish.runtime.node.replica.node_plan import with_kept_calls
-from bloomish.runtime.node.replica.plan_record import recorded_plan
 from bloomish.runtime.node.replica.program_versions import (
     OURS,
     Version,
@@ -68,6 +67,7 @@ from bloomish.runtime.node.replica.recorded_choices import (
     load_if_choices_differ,
     recorded_choices,
     recorded_gaps,
+    stored_names,
 )
 from bloomish.runtime.node.replica.stored_function_source import has_stored_code
 from bloomish.runtime.node.replica.stored_plan import (
@@ -229,10 +229,8 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
             source = Path(old.rpartition(":")[0] or old)
             with modules_beside(source) if source.is_file() else nullcontext():
                 earlier = _versions_of(planned := load_target(replace(target, text=old)))
-            noted = StoredPlan(
-                parts=transaction_parts(one.program for one in earlier.values()),
-                places=places_of(steps_of(planned.cluster) if planned.cluster else ()),
-            )
+            noted = names_of(steps_of(planned.cluster) if planned.cluster else ())
+            noted |= StoredPlan(parts=transaction_parts(one.program for one in earlier.values()))
             for role, version in earlier.items():
                 old_program = version.program
                 successor = _successor_version(role, new, old)
@@ -252,9 +250,7 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
                 keeping = with_kept_calls(ClusterFile(target, {}), program)
                 new = _versions_of(load_target(keeping.spec))
             version = _successor_version(role_name(node), new, old)
-            noted = recorded_choices(store)
-            if record := recorded_plan(copy):
-                noted = replace(noted, places=places_of(record.steps))
+            noted = recorded_choices(store) | stored_names(copy)
             version = _compare_mechanisms(
                 found, target, role_name(node), program, version, noted, sources
             )

@@ -119,6 +119,11 @@ def saved_note(path: Path, name: str, is_alone: bool = False) -> str:
     return str(found[0]) if found else ""
 
 
+def peek_note(path: Path, name: str) -> str:
+    """Return a `saved_note`.  Create none of the store's files, which would hide their absence."""
+    return saved_note(path, name, is_alone=not path.with_name(f"{path.name}-wal").exists())
+
+
 def is_format_2(path: Path) -> bool:
     """Return whether a store has the format before the present one."""
     return saved_note(path, "format") == "2"
@@ -310,7 +315,7 @@ def upgrade_tables(
             has = f"has {pluralize(count, 'row')}"
             problems.append(
                 _missing_table_message(
-                    old, before[name], has, "let the old program delete the rows first"
+                    old, new, before[name], has, "let the old program delete the rows first"
                 )
             )
     _refuse_if_any(problems, path)
@@ -405,6 +410,7 @@ def _check_schemas(old: ir.Program, new: ir.Program, path: Path) -> None:
     problems += [
         _missing_table_message(
             old,
+            new,
             before[name],
             "the old rules write to it",
             "keep it in this version, without these rules",
@@ -484,7 +490,9 @@ def _refuse_if_any(problems: Sequence[str], path: Path) -> None:
         raise UpgradeRefused(text, problems)
 
 
-def _missing_table_message(old: ir.Program, table: ir.Collection, why: str, instead: str) -> str:
+def _missing_table_message(
+    old: ir.Program, new: ir.Program, table: ir.Collection, why: str, instead: str
+) -> str:
     name = table.name
     module = name.partition(".")[0]
     origins = {rule.origin for rule in old.rules if rule.head.startswith(f"{module}.")}
@@ -494,6 +502,11 @@ def _missing_table_message(old: ir.Program, table: ir.Collection, why: str, inst
         return Message(
             f"it lacks tables of the coordination that was inserted as `{module}`",
             f"{drain}keep the old rules, or " + MIGRATE,
+        )
+    if any(one.name == name and one.kind == "table" for one in new.collections) and not new.service:
+        return Message(
+            f"the table {name} is no longer durable, and {why}",
+            "keep it durable. To drop its rows instead, stop all nodes, and migrate the cluster",
         )
     return (
         f"the table {name} is gone, and {why}\n"

@@ -28,7 +28,7 @@ ONE_SEAT = "notin(seats(seat, _))", "notin(seats(_, _))"
 SUBCLASS = (
     "cluster = Cluster(desk=Desk)",
     "class More(Desk):\n"
-    "    Desk.seats(seat + 1, who) <+ Desk.turn.ordered_claim(seat, who)\n"
+    "    Desk.seats(seat + 1, who) <+ Desk.turn_claim.ordered_claim(seat, who)\n"
     "cluster = Cluster(desk=More)",
 )
 NUMBERS = itertools.count()

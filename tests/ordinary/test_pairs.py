@@ -39,12 +39,12 @@ def terms_of(plan, names):
     terms = set()
     for one in plan.insertions:
         assert one.entries
-        sharing_ticks = subjects_in(" ".join(one.together), names)
+        sharing_ticks = subjects_in(" ".join(vars(one).get("together", ())), names)
         # The order of a cluster's roles decides which of them coordinates a commit.
         place = tuple(sorted(one.gate)) if one.mechanism == "atomic commit" else one.role
         for entry in one.entries:
             (subject,) = subjects_in(entry, names)
-            speed = subject in sharing_ticks, one.waits, one.shards
+            speed = subject in sharing_ticks, vars(one).get("waits"), vars(one).get("shards")
             terms.add((subject, one.mechanism, place, one.price, *speed))
     for entry in plan.ledger:
         (subject,) = subjects_in(entry.subject, names)

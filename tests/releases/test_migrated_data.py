@@ -60,7 +60,7 @@ def test_the_waiting_transactions_of_one_commit_act_once(tmp_path):
         migrate(site)
         site.start(*NAMES)
         commits.move(site.nodes, 3)
-        assert commits.commits_of(site) == ["commit", "commit2"]
+        assert commits.commits_of(site) == commits.NAMED
 
 
 def test_a_message_is_whole_afterwards(tmp_path):

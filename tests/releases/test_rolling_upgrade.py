@@ -12,10 +12,12 @@ from bloomish import connect
 from bloomish.runtime.network.connection_context import ConnectionContext, ConnectionLimits
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
+from tests.releases import test_shared_commit as commits
 from tests.releases.old_nursery import start_node
 from tests.releases.record import RELEASES
 from tests.releases.scenarios import SCENARIOS
 from tests.releases.test_data import LATER, cluster_file, eventually, run_newest
+from tests.releases.test_early_seals import site_with
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.test_new_operations import COMMITTED, GATE, QUEUED, STORES, has_totals
 
@@ -137,3 +139,15 @@ def test_a_node_without_a_store_joins_nodes_of_the_last_release(source, totals, 
         for amount in (1, 2):
             site.nodes[GATE].insert("old", [(amount,)])
         has_totals(site, *totals)
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(300)
+def test_a_node_without_a_store_takes_the_numbered_commits_of_the_last_release(nodes_of, tmp_path):
+    commit = json.loads((RELEASES[-1] / "release.json").read_text())["commit"]
+    with site_with(tmp_path, commits.SOURCE, "web-0", name := "server-0") as site:
+        with ExitStack() as stack:
+            stack.callback(stack.enter_context(nodes_of(commit[:8])(name, site.file, name)).kill)
+            site.nodes[name] = stack.enter_context(connect(name, cluster=site.file, timeout=120))
+            site.found("web-0")
+            commits.move(site.nodes, 1)

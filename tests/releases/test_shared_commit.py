@@ -1,4 +1,7 @@
-"""A cluster of release 0.10.0 keeps one commit for two features.  A new cluster has two."""
+"""A cluster of release 0.10.0 keeps one commit for two features.  A new cluster has two.
+
+So has one of release 0.11.0, which keeps their numbers.
+"""
 
 import pytest
 
@@ -22,6 +25,7 @@ from tests.runtime.operate.migration.support import migrate
 
 pytestmark = pytest.mark.slow
 FEATURES = ("cash", "stock")
+NAMED, NUMBERED = ["commit_take_cash", "commit_take_stock"], ["commit", "commit2"]
 WIRE = """
     take_# = channel(to=Address, number=int)
     give_# = channel(to=Address, number=int)"""
@@ -62,8 +66,7 @@ def commits_of(site):
     return [*lock_editions(saved_program(site.folder / "server-0" / "server-0.sqlite"))]
 
 
-@recorded_cluster("0.10.0", HEADER + SOURCE, *NAMES)
-def shared_commit(old):
+def leave_transactions_waiting(old):
     save_plan(old)
     with old.nodes(*NAMES) as nodes:
         move(nodes, 1)
@@ -73,6 +76,10 @@ def shared_commit(old):
     old.export(*NAMES)
 
 
+shared_commit, two_commits = (
+    recorded_cluster(release, HEADER + SOURCE, *NAMES)(leave_transactions_waiting, name)
+    for release, name in (("0.10.0", "shared_commit"), ("0.11.0", "two_commits"))
+)
 lone_mover = recorded_cluster("0.10.0", HEADER + SOURCE, *NAMES)(start_alone, "lone_mover")
 
 
@@ -112,7 +119,7 @@ def test_stored_rules_go_with_an_export_and_take_an_edit_after_a_migration(tmp_p
         migrate(site)
         site.start(*NAMES)
         move(site.nodes, 5)
-        assert commits_of(site) == ["commit", "commit2"]
+        assert commits_of(site) == NAMED
 
 
 @pytest.mark.campaign
@@ -143,4 +150,20 @@ def test_new_exports_keep_both_commits(tmp_path, monkeypatch):
         import_exports(site, monkeypatch)
         site.start(*NAMES)
         move(site.nodes, 2)
-        assert commits_of(site) == ["commit", "commit2"]
+        assert commits_of(site) == NAMED
+
+
+@pytest.mark.sample("exports")
+@pytest.mark.parametrize("source", ["stores", "exports", "a file"])
+def test_numbered_commits_keep_their_names_through_an_edit(source, tmp_path, monkeypatch):
+    with two_commits.site(tmp_path) as site:
+        if source == "exports":
+            import_exports(site, monkeypatch)
+        for total, nodes in enumerate(updating(site, source == "a file"), 3):
+            move(nodes, total)
+        site.stop(*NAMES)
+        site.program.write_text(ANSWERED.replace("held >= number", "held > number - 1"))
+        site.start(*NAMES)
+        move(site.nodes, 5)
+        assert not any("kept_plan" in node.status() for node in site.nodes.values())
+        assert commits_of(site) == NUMBERED

@@ -192,7 +192,10 @@ def test_stored_deciders_get_a_log_only_by_a_line(tmp_path):
     site.program.write_text(OWNERS.replace("# a line", 'assume("copies", chosen)'))
     for name in ("boss-0", "board-0"):
         _, version = load_node_program(file, name, site.folder / name)
-        assert stored_mechanisms(version.program, name).logs == {"board": "order", "boss": "order2"}
+        assert stored_mechanisms(version.program, name).logs == {
+            "board": "order",
+            "boss": "order_boss",
+        }
 
 
 def test_a_decider_with_an_empty_disk_takes_the_stored_rules_of_its_role(tmp_path):

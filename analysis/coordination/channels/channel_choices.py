@@ -318,10 +318,9 @@ class ChannelChoices:
         """
         effects = self._effects
         for carrier in self._attempt.insertions:
-            is_log = isinstance(carrier, Log)
-            if not is_log and carrier.carried_as != ledger.COMMIT:
+            if not isinstance(carrier, Log) and carrier.carried_as != ledger.COMMIT:
                 continue
-            loose = carrier.unordered if is_log else carrier.entries
+            loose = carrier.unordered if isinstance(carrier, Log) else carrier.entries
             roles = {to.role for id in loose for to in effects.receivers[id]}
             arrivals = [
                 arrival
@@ -343,7 +342,8 @@ class ChannelChoices:
         senders = {send.unit.role for send in self._effects.producers[channel]} - {carrier.role}
         is_one_voice = any(one.deduplicates_entries for one in self._carriers.get(channel, ()))
         has_one_sender = is_one_voice or senders.isdisjoint(self._logs)
-        return carrier.shards == 1 and channel in carrier.entries and has_one_sender
+        is_sharded = isinstance(carrier, Log) and carrier.shards > 1
+        return not is_sharded and channel in carrier.entries and has_one_sender
 
     def _depend_on_order(self, first: Arrival, second: Arrival) -> bool:
         effects = self._effects

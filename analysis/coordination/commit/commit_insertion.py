@@ -78,6 +78,7 @@ from bloomish.analysis.coordination.plan.coordination_plan import (
     InsertionResult,
     LogKind,
 )
+from bloomish.analysis.coordination.plan.mechanism_names import COMMIT, stored_path
 from bloomish.analysis.coordination.templates import commit as templates
 from bloomish.analysis.coordination.templates.common import Nodes
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
@@ -135,6 +136,7 @@ def insert_transactions(
         return _refuse_points(original, points, why)
     while True:  # repeat until no rule reads both committed and uncommitted rows
         home = transactions.locally_submitted_entries(system, entries)
+        kept = transactions.channel_guarantees.stored_plan
         work = _CommitInserter(
             before,
             system,
@@ -143,7 +145,8 @@ def insert_transactions(
             home,
             log == "contract",
             None if forced else partial(transactions.split_into_transactions, system),
-            transactions.channel_guarantees.stored_plan.unvoted,
+            kept.unvoted,
+            path=stored_path(kept, COMMIT, (id for _, id in sorted(entries))) or COMMIT,
         )
         if work.refused:
             return _refuse_points(original, points, work.refused)
@@ -194,6 +197,7 @@ def _commit(
     unvoted: tuple[str, ...] = (),
     row_locks: LockRules = (),
     by_receiver: tuple[tuple[str, tuple[str, ...]], ...] = (),
+    path: str = COMMIT,
 ) -> CompiledCluster:
     """Insert atomic commit.  Each transaction is a role, and the rules that send its parts.
 
@@ -212,8 +216,9 @@ def _commit(
             for rules in groups
         ]
 
+    homes = frozenset(home)
     return _CommitInserter(
-        deployed, system, entries, deciding, frozenset(home), remembering, split, unvoted, row_locks
+        deployed, system, entries, deciding, homes, remembering, split, unvoted, row_locks, path
     ).insert()
 
 
@@ -243,9 +248,11 @@ class _CommitInserter:
     """The channels on which rows from a sender's disk may still arrive: see `StoredPlan`."""
     row_locks: LockRules = ()
     """Without these, a part locks the key that all tables of its role share, or else its node."""
+    path: str = COMMIT
+    """It gets a number if it is taken."""
 
     def __post_init__(self) -> None:
-        self.path = unused_module_path(self.before, "commit")
+        self.path = unused_module_path(self.before, self.path)
         self.participants = [
             role.name
             for role in self.before.deployment.roles
@@ -296,6 +303,7 @@ class _CommitInserter:
             "remembering": self.remembering,
             "unvoted": tuple(sorted(self.unvoted)),
             "row_locks": self.row_locks,
+            "path": self.path,
         }
 
     def choose_row_locks(self) -> LockSelection:

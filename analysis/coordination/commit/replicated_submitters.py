@@ -31,6 +31,7 @@ from bloomish.analysis.coordination.facts.channel_guarantees import (
     logged_arrivals_by_role,
 )
 from bloomish.analysis.coordination.order.downstream_rules import multi_tick_rules
+from bloomish.analysis.coordination.order.mechanism import Log
 from bloomish.analysis.coordination.plan.coordination_plan import Insertion, InsertionResult
 from bloomish.analysis.coordination.templates import bundles as templates
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
@@ -51,7 +52,7 @@ def with_one_submitter(
     """Extend the insertion of a commit, so that the replicas of an `earlier` log submit as one."""
     for commit in step.insertions:
         for log in earlier:
-            if not log.has_log or log.role == commit.role:
+            if not isinstance(log, Log) or log.role == commit.role:
                 continue
             channels = guarantees.duplicated_channels(
                 log.role, logged_arrivals_by_role(earlier), commit.entries

@@ -104,6 +104,7 @@ from bloomish.analysis.coordination.plan.coordination_plan import (
     InsertionRefusal,
     InsertionResult,
 )
+from bloomish.analysis.coordination.plan.mechanism_names import LOG, path_after, stored_path
 from bloomish.analysis.coordination.plan.plan_in_progress import LOSSES
 from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph, RuleNode
 from bloomish.analysis.monotonicity_inference import Inference
@@ -440,7 +441,7 @@ class _LogInserter:
         is_log = options.wants_log(role, meant)
         log = log_for(system.sizes[role], options.kind) if is_log else QUEUES
         may_split = key.names and not agreed and not any(map(self._is_fifo, entries))
-        paths = self._log_paths(log, options.shards if may_split else 1)
+        paths = self._log_paths(log, entries, options.shards if may_split else 1)
         facts = self._log_facts(log, "contract", entries, agreed, key, paths)
         deployed, sending = logs_and_senders(self.before.sketch, **facts)
         analysis = analysis_of(deployed.deployment)
@@ -484,15 +485,18 @@ class _LogInserter:
             sending,
         )
 
-    def _log_paths(self, log: LogImplementation, shards: int) -> tuple[str, ...]:
+    def _log_paths(
+        self, log: LogImplementation, entries: Sequence[str], shards: int
+    ) -> tuple[str, ...]:
         """Return the path at which each log is embedded."""
         kept = self.options.channel_guarantees.stored_plan
         before = self.before.real.deployed
         reserved = {*kept.logs.values(), *kept.queues.values()}
         if not log.outbox:
-            wanted = SERIAL if self.options.is_serial else "turn"
+            wanted = self._queue_path(entries)
             return (kept.queues.get(self.role) or unused_module_path(before, wanted, reserved),)
-        base = kept.logs.get(self.role) or unused_module_path(before, "order", reserved)
+        wanted = stored_path(kept, LOG, [self.role]) or LOG
+        base = kept.logs.get(self.role) or unused_module_path(before, wanted, reserved)
         if shards == 1:
             return (base,)
         while (
@@ -500,6 +504,17 @@ class _LogInserter:
         ):  # another role has these paths
             base += "_"
         return tuple(f"{base}_{shard_number}" for shard_number in range(1, shards + 1))
+
+    def _queue_path(self, entries: Sequence[str]) -> str:
+        """Return the path of a queue for these entries, unless that path is taken."""
+        guarantees, system = self.options.channel_guarantees, self.inference.system
+        word = SERIAL if self.options.is_serial else "turn"
+        if guarantees.stored_plan.wants_numbers:
+            return word
+        subjects = (f"{self.role} {row_label(system.nodes[id].collection)}" for id in entries)
+        return stored_path(guarantees.stored_plan, word, subjects) or path_after(
+            word, guarantees.original_channels(system, entries), guarantees.system.nodes
+        )
 
     def _why_not_fifo(self, trial: _TrialLog) -> str:
         """Return why FIFO channels cannot replace a shared log, as the user asked, or ""."""

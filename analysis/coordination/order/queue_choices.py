@@ -15,7 +15,7 @@ from bloomish.analysis.coordination.facts.same_tick_joins import (
     joined_event_sources,
 )
 from bloomish.analysis.coordination.order.log_placement import overtaking_fifo_channels
-from bloomish.analysis.coordination.order.mechanism import Queue
+from bloomish.analysis.coordination.order.mechanism import Order, Queue
 from bloomish.analysis.coordination.order.queue_rules import (
     Obstacle,
     is_confluent,
@@ -47,7 +47,7 @@ class QueueChoices:
         self._attempt = attempt
         self._planned = planned or {}
         self._effects = attempt.channel_guarantees.effects
-        self._bundled = {id for insertion in attempt.insertions for id in insertion.bundled}
+        self._bundled = {id for order in attempt.insertions_of(Order) for id in order.bundled}
         for role, entries in self._planned.items():
             sent = [entry for entry in entries if self._effects.system.producers.get(entry)]
             torn = attempt.channel_guarantees.multi_row_fifo_entries(role, sent)

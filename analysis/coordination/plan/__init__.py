@@ -8,6 +8,7 @@
 - `replica_group_advice.py`: which nodes an insertion waits for, and which should be `replicated`.
 - `saved_plan.py`, `plan_file.py`: the steps for one source, and their place in `NAME.plan.json`.
 - `plan_application.py`: takes saved steps again, without a search.
+- `mechanism_names.py`: what its logs, queues and commits are called.
 - `stored_plan.py`: the choices of a running plan, which a new plan must keep.
 
 To let a store keep a further choice, add a field to `StoredPlan` whose default is empty.  Stores

@@ -6,7 +6,6 @@ Three things cannot be had twice: the log of a role, the input that ends seals, 
 The components whose own plans need the same one are then planned together.
 """
 
-import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, field, replace
@@ -23,10 +22,11 @@ from bloomish.analysis.coordination.editing.program_editing import (
     with_inserted_by,
 )
 from bloomish.analysis.coordination.editing.step_replay import take_steps
-from bloomish.analysis.coordination.order.mechanism import Order
+from bloomish.analysis.coordination.order.mechanism import Log, Order
 from bloomish.analysis.coordination.plan.coordinated import Coordinated
 from bloomish.analysis.coordination.plan.coordination_plan import Insertion
 from bloomish.analysis.coordination.plan.joined_result import joined_result
+from bloomish.analysis.coordination.plan.mechanism_names import word_of
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.coordination.seal.mechanism import Seal
@@ -194,7 +194,8 @@ class _ComponentPlans:
             own = module_paths(alone)
             avoided = used - own | stored
             before, part = self.known.get(group.own, (avoided, None))
-            if part is None or _stems(before ^ avoided) & _stems(module_paths(part.deployed) - own):
+            changed = {*map(word_of, before ^ avoided)}
+            if part is None or changed & {*map(word_of, module_paths(part.deployed) - own)}:
                 request = replace(self.request, kept=_choices_of(group, kept))
                 with avoiding_paths(avoided):
                     part = self.planner(alone, request)
@@ -208,11 +209,6 @@ class _ComponentPlans:
         """Return the deployment after the steps of all plans, as a plan file would give it."""
         steps = (step for part in parts for step in part.steps)
         return with_inserted_by(self.source, take_steps(self.source, steps))
-
-
-def _stems(paths: Iterable[str]) -> set[str]:
-    """Return the paths without the numbers that tell them apart, such as "turn" for "turn2"."""
-    return {re.sub(r"[\d_].*", "", path) for path in paths}
 
 
 def _contents(deployed: CompiledCluster) -> set[object]:
@@ -264,9 +260,11 @@ def _prices_of_sharing(shared: Insertion, alone: Iterable[Insertion]) -> Iterato
 
 
 def _further_costs(own: Insertion, shared: Insertion) -> Iterator[str]:
+    if not (isinstance(own, Order) and isinstance(shared, Order)):
+        return
     if not {*own.together} <= {*shared.together}:
         yield "commands with different keys no longer share a tick"
     if shared.waits and not own.waits:
         yield f"the {'log' if shared.has_log else 'queue'} waits after each command"
-    if shared.shards < own.shards:
+    if isinstance(own, Log) and isinstance(shared, Log) and shared.shards < own.shards:
         yield "the log has no shards"

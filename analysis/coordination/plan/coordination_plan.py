@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, ClassVar
 from typing import Literal as OneOf
 
 from bloomish import ir
@@ -43,14 +43,6 @@ class Price:
 
 Detail = tuple[str, str]
 """A label, and the text that a plan prints after it."""
-ATTRIBUTE_DEFAULTS: Mapping[str, object] = {
-    **dict.fromkeys(("together", "apart", "agreed", "unordered", "bundled", "timers"), ()),
-    **dict.fromkeys(("reclaimed", "growing", "checked_keys", "windows", "unread"), ()),
-    **dict.fromkeys(("layout", "why_layout", "why_whole", "only_sender"), ""),
-    **dict.fromkeys(("whole", "waits"), False),
-    "shards": 1,
-}
-"""Attributes that only some mechanisms define, but that users may read on every insertion."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -172,11 +164,6 @@ class Insertion:
     def is_obsolete_in(self, system: AnalysisGraph) -> bool:
         """Return whether a later insertion, such as a log, has taken over this one's job."""
         return False
-
-    def __getattr__(self, name: str) -> Any:
-        if name in ATTRIBUTE_DEFAULTS:
-            return ATTRIBUTE_DEFAULTS[name]
-        raise AttributeError(f"{type(self).__name__} has no attribute {name!r}")
 
 
 @dataclass(frozen=True, slots=True)

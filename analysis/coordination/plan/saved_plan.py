@@ -76,21 +76,6 @@ def steps_from_data(data: Iterable[object]) -> tuple[Step, ...]:
     return tuple(map(_step, data))
 
 
-def places_of(steps: Iterable[Step]) -> dict[str, int]:
-    """Return the `places` of a `StoredPlan` for an edit of the source that has these steps."""
-    places: dict[str, int] = {}
-    for place, (name, facts) in enumerate(steps):
-        ids = [*facts.get("channels", ()), *filter(None, [facts.get("channel")])]
-        if name == "transactions":
-            ids += (id for _, id in facts["entries"])
-        elif name == "order":
-            labels = [entry["label"] for entry in facts["entries"]]
-            ids += (*labels, *(f"{facts['role']}.{label}" for label in labels))
-        for id in ids:
-            places.setdefault(id, place)
-    return places
-
-
 def deployment_digest(deployment: ir.Deployment) -> str:
     """Return a hash of all that a plan depends on.  Comments and file names do not count."""
     parts = []

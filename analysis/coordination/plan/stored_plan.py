@@ -39,9 +39,23 @@ class StoredPlan:
     queue_paths: Mapping[str, str] = field(default_factory=dict)
     """For "ROLE LABEL": the path of the queue that takes these rows at that role.  This is only
     set if a new plan would move a command.  It then takes the place of `queues`."""
+    paths: Mapping[str, str] = field(default_factory=dict)
+    """For "WORD SUBJECT": the path of a mechanism, if the plan has it: see `mechanism_names.py`."""
     places: Mapping[str, int] = field(default_factory=dict)
     """For the id of a collection: the first step that was about it.  Components are planned in this
-    order, and new ones last, because the numbers in paths such as `commit2` follow that order."""
+    order, and new ones last, because that order numbers the small helpers, such as `whole2`."""
+    is_numbered: bool = False
+    """Whether the data has paths such as `turn` and `commit2`.  It only counts without `paths`."""
+
+    @property
+    def wants_numbers(self) -> bool:
+        """Whether mechanisms are numbered by their position, because nothing else names them."""
+        return self.is_numbered and not self.paths
+
+    @property
+    def names(self) -> StoredPlan:
+        """The choices that ask for no mechanism, and only say what each is called."""
+        return StoredPlan(paths=self.paths, places=self.places, is_numbered=self.is_numbered)
 
     def as_data(self) -> dict[str, Any]:
         """Return the choices as JSON data, without those that are empty."""

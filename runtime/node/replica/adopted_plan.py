@@ -24,6 +24,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
 )
 from bloomish.runtime.node.replica.node_plan import for_process
 from bloomish.runtime.node.replica.program_versions import Version
+from bloomish.runtime.node.replica.recorded_choices import with_stored_names
 from bloomish.runtime.node.safety_checks.plan_handshake import NodeChoices
 from bloomish.runtime.store.errors import KNOWN_FAULT, MIGRATE
 from bloomish.targets.roles_and_nodes import Roles, target_roles
@@ -56,13 +57,15 @@ def adopt_choices(
     for theirs in peers.values():
         kept |= StoredPlan(commands=own.packed_unlike(theirs))
     first = load_with_stored_plan(file.spec, kept) or planned[0].target
+    named = target_roles(with_stored_names(planned[0].target, kept.names), tuple(file.nodes))
+    new = node_version(named, node).program
     conflicts = []
     for target in chain([first], islice(earlier_plans(file.spec, kept), int(is_any_kept))):
         declared = target_roles(target, tuple(file.nodes))
         runs = node_version(declared, node)
         if (split := split_faults(target)) or runs.program != fresh.program:
-            is_renamed = kept.queue_paths and has_same_coordination(runs.program, fresh.program)
-            remark = "" if is_renamed else ADOPTED
+            is_renamed = kept.queue_paths and has_same_coordination(runs.program, new)
+            remark = "" if is_renamed or runs.program == new else ADOPTED
             remark = KNOWN_FAULT + "; ".join(split) if split else remark
             runs = replace(runs, remark=remark, kept=kept)
         if not (conflict := _conflict(declared, NodeChoices.of(runs, node), peers)):

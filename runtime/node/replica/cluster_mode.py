@@ -15,13 +15,11 @@ from bloomish.analysis.plan_gaps import IS_LAUNCHED
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.printer_layout import INSERTED
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.connection_context import ConnectionContext, ConnectionLimits
-from bloomish.runtime.network.tls import Credentials
-from bloomish.runtime.node.group.storage_program import program_of_node
-from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
+from bloomish.runtime.node.replica.peer_requests import ask_all_nodes, context_before_start
 from bloomish.runtime.node.replica.plan_record import PLAN
+from bloomish.runtime.node.replica.recorded_choices import recorded_rules
 from bloomish.runtime.store.errors import KNOWN_FAULT, StoreError
-from bloomish.runtime.store.upgrade import saved_note, saved_program
+from bloomish.runtime.store.upgrade import peek_note
 from bloomish.targets.program_loading import Target, load
 
 if TYPE_CHECKING:
@@ -31,18 +29,17 @@ if TYPE_CHECKING:
 def mode_of_stores(paths: Iterable[Path]) -> bool | None:
     """Return whether coordinated nodes have written some closed stores.  None if there is none."""
     try:
-        stores = [path for path in paths if saved_note(path, "format")]
+        stores = [path for path in paths if peek_note(path, "format")]
         return any(map(_is_coordinated, stores)) if stores else None
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
 
 
 def _is_coordinated(store: Path) -> bool:
-    if saved_note(store, PLAN):
+    if peek_note(store, PLAN):
         return True
-    if (saved := saved_program(store)) is None or saved.service:
-        return False
-    return any(rule.origin.startswith(INSERTED) for rule in program_of_node(saved).rules)
+    saved = recorded_rules(store)[1]
+    return saved is not None and any(rule.origin.startswith(INSERTED) for rule in saved.rules)
 
 
 async def mode_of_peers(file: ClusterFile, name: str) -> bool | None:
@@ -51,20 +48,24 @@ async def mode_of_peers(file: ClusterFile, name: str) -> bool | None:
     async def has_plan(node: RemoteNode) -> bool:
         return node.plan_choices is not None
 
-    credentials = Credentials.from_folder(file.tls, name) if file.tls else None
-    context = ConnectionContext(name, file.directory, 0, ConnectionLimits(), credentials)
+    context = context_before_start(file, name)
     others = [other for other in file.nodes if other != name]
     answers = await ask_all_nodes(context, others, has_plan)
     return any(answers.values()) if answers else None
 
 
-def with_mode(file: ClusterFile, found: bool | None = None) -> ClusterFile:
-    """Return a file with the mode that it states, else with the one `found`, else the default."""
+def with_mode(
+    file: ClusterFile, found: bool | None = None, plain: Target | None = None
+) -> ClusterFile:
+    """Return a file with the mode that it states, else with the one `found`, else the default.
+
+    The caller may have loaded the `plain` target already.
+    """
     if file.spec.coordinate is not None or found is False:
         return file
     spec = replace(file.spec, coordinate=True)
     if found is None:
-        spec = load(file.spec.text).with_default_mode(file.spec)
+        spec = (plain or load(file.spec.text)).with_default_mode(file.spec)
     return replace(file, spec=spec, has_default_mode=bool(spec.coordinate))
 
 

@@ -11,6 +11,7 @@ from functools import reduce
 from operator import or_
 
 from bloomish import ir
+from bloomish.analysis.coordination.plan.mechanism_names import word_of
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.ir.pipe_collection_names import PIPES
 from bloomish.ir.rule_origins import ATOMIC_COMMIT, ORDER, OUTPUT_DEDUPLICATION, SEAL
@@ -45,6 +46,13 @@ def stored_mechanisms(program: ir.Program, node: str) -> StoredPlan:
     )
 
 
+def stored_paths(program: ir.Program, node: str) -> dict[str, str]:
+    """Return the `paths` of a `StoredPlan` for the mechanisms in which a node takes part."""
+    queues = {f"{role_name(node)} {label}": path for label, path in queue_paths(program).items()}
+    paths = _inserted_log_paths(program) | queues | commit_paths(program)
+    return {f"{word_of(path)} {subject}": path for subject, path in paths.items()}
+
+
 def has_choices(programs: Mapping[str, ir.Program], kept: StoredPlan) -> bool:
     """Return whether the rules of some roles show the logs, commits and seals of `kept`."""
     each = (stored_mechanisms(program, f"{role}-0") for role, program in programs.items())
@@ -71,10 +79,14 @@ def transaction_parts(programs: Iterable[ir.Program]) -> frozenset[str]:
 
 def commit_roles(program: ir.Program) -> set[str]:
     """Return the roles that a node's inserted commit knows as its coordinator or participants."""
-    heads = (rule.head for rule in program.rules if rule.origin == ATOMIC_COMMIT)
-    paths = {head.removesuffix(".coordinator") for head in heads if head.endswith(".coordinator")}
+    paths = _commit_scopes(program)
     rosters = (collection for collection in program.collections if collection.kind == "roster")
     return {roster.role for roster in rosters if roster.name.rpartition(".")[0] in paths}
+
+
+def _commit_scopes(program: ir.Program) -> set[str]:
+    heads = (rule.head for rule in program.rules if rule.origin == ATOMIC_COMMIT)
+    return {head.removesuffix(".coordinator") for head in heads if head.endswith(".coordinator")}
 
 
 def _inserted_paths(program: ir.Program) -> set[str]:
@@ -188,12 +200,13 @@ def queue_paths(program: ir.Program) -> dict[str, str]:
 
 def commit_paths(program: ir.Program) -> dict[str, str]:
     """Return the path of the inserted commit that takes the parts with each label."""
+    paths = _commit_scopes(program)
     return {
         label: path
         for rule in program.rules
         if rule.origin == ATOMIC_COMMIT
         for name in (rule.head, *(atom.collection for atom in atoms_of(rule)))
-        if re.fullmatch(r"commit\d*", path := name.partition(".")[0])
+        if (path := name.partition(".")[0]) in paths
         for label in _string_constants(rule)
         if "." in label
     }

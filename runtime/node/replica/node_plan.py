@@ -9,13 +9,11 @@
 """
 
 import logging
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
 from bloomish import ir
-from bloomish.analysis.coordination.plan.saved_plan import places_of
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
     CannotBeCoordinated,
@@ -42,7 +40,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
 )
 from bloomish.runtime.node.replica.plan_record import PLAN, PlanRecord, recorded_plan
 from bloomish.runtime.node.replica.program_versions import Version, planned_version
-from bloomish.runtime.node.replica.recorded_choices import in_stored_order
+from bloomish.runtime.node.replica.recorded_choices import stored_names, with_stored_names
 from bloomish.runtime.node.replica.stored_plan import with_stored_plan
 from bloomish.runtime.node.replica.stored_rules import find_stored_rules, own_rules
 from bloomish.runtime.store.errors import MIGRATE, StoreError
@@ -62,16 +60,14 @@ def load_node_program(
 
     For a member of a group, the program is the storage program.
     """
-    places: dict[str, int] = {}
     try:
         if data and not saved_note(path := data / f"{name}.sqlite", PLAN):
             file = with_kept_calls(file, saved_program(path))
         data = data if file.spec.coordinate else None
-        if data and (record := recorded_plan(path := data / f"{name}.sqlite")):
-            if record.is_for(plain := load(file.spec.text), file.spec):
-                return replay(record, plain, file, name, path)
-            places = places_of(record.steps)
-        return for_process(*_plan_anew(file, name, data, places), name)
+        record = data and recorded_plan(path := data / f"{name}.sqlite")
+        if record and record.is_for(plain := load(file.spec.text), file.spec):
+            return replay(record, plain, file, name, path)
+        return for_process(*_plan_anew(file, name, data), name)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
 
@@ -136,20 +132,19 @@ def _fits(saved: ir.Program, program: ir.Program) -> bool:
     )
 
 
-def _plan_anew(
-    file: ClusterFile, name: str, data: Path | None, places: Mapping[str, int]
-) -> tuple[Roles, Version]:
+def _plan_anew(file: ClusterFile, name: str, data: Path | None) -> tuple[Roles, Version]:
     refusal = None
-    kept = StoredPlan()
     try:
         fresh = load_validated_target(load_target(file.spec))
-        if (target := in_stored_order(fresh, places)) is not fresh:
-            kept = StoredPlan(places=places)
     except CannotBeCoordinated as error:  # the store may have a plan all the same
-        target = load(file.spec.text)
+        fresh = load(file.spec.text)
         refusal = error
+    node = target_roles(fresh, tuple(file.nodes)).node_of_process(name)
+    stored = find_stored_rules(data, node, name) if data else None
+    names = stored_names(stored.path) if stored else StoredPlan()
+    target = with_stored_names(fresh, names)
+    kept = StoredPlan() if target is fresh else names
     declared = target_roles(target, tuple(file.nodes))
-    node = declared.node_of_process(name)
     parts = transaction_parts(other.program for other in declared.roles)
     version = newest = replace(planned_version(declared, node), cluster_parts=parts, kept=kept)
     for role in declared.roles:
@@ -157,8 +152,7 @@ def _plan_anew(
     if faults := "; ".join(split_faults(target)):  # `migrate` would take the plan file, too
         version = replace(version, remark=f"keeps a plan file in which {faults}")
         log.warning("%s %s", node, version.remark)
-    if data is not None:
-        stored = find_stored_rules(data, node, name)
+    if stored is not None:
         own = with_unrecorded_plan(version, file, declared, stored)
         version = own or with_stored_seals(with_stored_windows(version, file, stored), file, stored)
         if not version.has_own_rules:

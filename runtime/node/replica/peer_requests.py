@@ -7,7 +7,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from typing import TYPE_CHECKING
 
-from bloomish.runtime.network.connection_context import ConnectionContext
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.connection_context import ConnectionContext, ConnectionLimits
+from bloomish.runtime.network.tls import Credentials
 
 if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode
@@ -18,6 +20,12 @@ REACH = 2.0
 
 class PeerUnreachable(Exception):
     """Another node has not answered.  The text says why."""
+
+
+def context_before_start(file: ClusterFile, name: str) -> ConnectionContext:
+    """Return the context in which a node asks its peers before it has one of its own."""
+    credentials = Credentials.from_folder(file.tls, name) if file.tls else None
+    return ConnectionContext(name, file.directory, 0, ConnectionLimits(), credentials)
 
 
 @asynccontextmanager

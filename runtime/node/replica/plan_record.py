@@ -31,7 +31,7 @@ from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.sqlite_database import PROGRAM
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import OFFERED, refuse_newer_release, saved_note
-from bloomish.targets.program_loading import Target, load
+from bloomish.targets.program_loading import Target
 from bloomish.targets.target_spec import TargetSpec
 
 PLAN = "plan"
@@ -180,12 +180,11 @@ def recorded_plan(path: Path) -> PlanRecord | None:
     return None
 
 
-def recorded_target(spec: TargetSpec, data: Path) -> Target | None:
+def recorded_target(plain: Target, spec: TargetSpec, data: Path) -> Target | None:
     """Return a target with the plan that a store in a folder has recorded for it, if any."""
     with suppress(StoreError):  # the node says what is wrong with its store
         for path in sorted(data.glob("*.sqlite")) if spec.coordinate else ():
             if record := recorded_plan(path):
-                plain = load(spec.text)
                 if not record.is_for(plain, spec):
                     return None
                 return load_with_steps(plain, spec, record.steps, record.warnings)

@@ -9,7 +9,6 @@ A second note has the gaps of the plan, so that `check --against` can tell which
 
 import json
 import re
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from math import inf
@@ -17,7 +16,8 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.analysis.coordination.editing.steps import steps_of
-from bloomish.analysis.coordination.plan.saved_plan import places_of
+from bloomish.analysis.coordination.plan.mechanism_names import has_other_paths, names_of
+from bloomish.analysis.coordination.plan.saved_plan import steps_from_data
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import (
     CannotBeCoordinated,
@@ -26,7 +26,7 @@ from bloomish.analysis.load_with_coordination import (
 )
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program
-from bloomish.runtime.earlier_releases.store_choices import is_early
+from bloomish.runtime.earlier_releases.store_choices import NUMBERED, has_numbered_paths, is_early
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.storage_program import program_of_node
 from bloomish.runtime.node.replica.code_digests import short_hash
@@ -35,12 +35,14 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     has_choices,
     packed_channels,
     stored_mechanisms,
+    stored_paths,
 )
+from bloomish.runtime.node.replica.plan_record import PLAN
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.sqlite_database import PROGRAM
+from bloomish.runtime.store.sqlite_database import PROGRAM, RELEASE
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.upgrade import CHOICES, saved_note
+from bloomish.runtime.store.upgrade import CHOICES, peek_note, saved_note
 from bloomish.targets.program_loading import Target
 from bloomish.targets.roles_and_nodes import target_roles
 from bloomish.targets.target_spec import TargetSpec
@@ -80,7 +82,7 @@ def recorded_program(path: Path) -> ir.Program | None:
     Whoever opens the file next says what is wrong with it.
     """
     with suppress(StoreError, BloomishError, ValueError):
-        program = parse_stored_program(text) if (text := _note(path, PROGRAM)) else None
+        program = parse_stored_program(text) if (text := peek_note(path, PROGRAM)) else None
         if isinstance(program, ir.Program):
             return program
     return None
@@ -90,7 +92,7 @@ def recorded_rules(path: Path) -> tuple[str, ir.Program | None]:
     """Return the node and the rules in a backup or a closed store, unless it is a service's."""
     if (program := recorded_program(path)) is None or program.service is not None:
         return "", None
-    node, hosted = _note(path, "node"), program_of_node(program)
+    node, hosted = peek_note(path, "node"), program_of_node(program)
     return node if hosted is program else role_name(node), hosted
 
 
@@ -99,28 +101,41 @@ def recorded_choices(path: Path) -> StoredPlan:
     node, program = recorded_rules(path)
     with suppress(StoreError, ValueError):
         if program is not None:
-            noted = json.loads(_note(path, CHOICES) or "{}").get(short_hash(_note(path, PROGRAM)))
+            noted = json.loads(peek_note(path, CHOICES) or "{}").get(
+                short_hash(peek_note(path, PROGRAM))
+            )
             return stored_mechanisms(program, node) | StoredPlan.from_data(noted or {})
     return StoredPlan()
 
 
-def _note(path: Path, name: str) -> str:
-    # A look at a store would create its missing files, and hide that they were missing.
-    return saved_note(path, name, is_alone=not path.with_name(f"{path.name}-wal").exists())
+def stored_names(path: Path) -> StoredPlan:
+    """Return the choices with which a plan calls its mechanisms as a backup or a store does."""
+    names = recorded_choices(path).names
+    with suppress(StoreError, ValueError, LookupError):
+        if record := json.loads(peek_note(path, PLAN) or "{}"):
+            names = names_of(steps_from_data(record["steps"]))
+            if not record["has_own_rules"]:
+                return names
+        elif peek_note(path, "format") and has_numbered_paths(peek_note(path, RELEASE)):
+            return NUMBERED
+    node, program = recorded_rules(path)
+    own = stored_paths(program, node) if program else {}
+    others = {key: one for key, one in names.paths.items() if one not in own.values()}
+    return replace(names, paths=others | own)
 
 
-def in_stored_order(fresh: Target, places: Mapping[str, int]) -> Target:
-    """Return the plan of a new cluster, or one in which no added feature takes a stored path."""
-    if not places or fresh.cluster is None:
+def with_stored_names(fresh: Target, names: StoredPlan) -> Target:
+    """Return the plan of a new cluster, or one in which each stored mechanism keeps its path."""
+    if fresh.cluster is None or not (own := names_of(steps_of(fresh.cluster))).places:
         return fresh
-    order = [*places_of(steps_of(fresh.cluster))]
-    if order == sorted(order, key=lambda id: places.get(id, inf)) or not _has_numbered_paths(fresh):
+    is_in_order = [*own.places] == sorted(own.places, key=lambda id: names.places.get(id, inf))
+    if not has_other_paths(own, names) and (is_in_order or not _has_numbered_helpers(fresh)):
         return fresh
-    ordered = load_with_stored_plan(fresh.spec, StoredPlan(places=places))
-    return fresh if ordered is None or _contents(ordered) == _contents(fresh) else ordered
+    named = load_with_stored_plan(fresh.spec, names)
+    return fresh if named is None or _contents(named) == _contents(fresh) else named
 
 
-def _has_numbered_paths(target: Target) -> bool:
+def _has_numbered_helpers(target: Target) -> bool:
     collections = (one for compiled in target.programs for one in compiled.program.collections)
     return any(re.match(r"\w+\d\w*\.", one.name) for one in collections)
 
@@ -135,19 +150,20 @@ def load_if_choices_differ(spec: TargetSpec, kept: StoredPlan) -> Target | None:
 
     Return None if the plan of a new cluster will do, or if no plan has these choices.
     """
-    if not spec.coordinate or spec.mechanism or kept == StoredPlan():
+    if not spec.coordinate or kept == StoredPlan():
         return None
     with suppress(CannotBeCoordinated):  # the stored choices may have a plan all the same
-        target = in_stored_order(new := load_target(spec), kept.places)
+        target = with_stored_names(new := load_target(spec), kept.names)
         fresh = {role.name: role.program for role in target_roles(target).roles}
         is_noted = kept.unvoted or kept.takes_first_windows or kept.has_eager_lookups
         is_split = any(
             (kept.commands - kept.whole) & packed_channels(one) for one in fresh.values()
         )
-        if not (is_noted or is_split or kept.queue_paths) and has_choices(fresh, kept):
+        is_plain = not (is_noted or is_split or kept.queue_paths)
+        if spec.mechanism or (is_plain and has_choices(fresh, kept)):
             return None if target is new else target
         if not kept.logs:  # a commit may replace a queue
             kept = replace(
                 kept, commands=kept.commands.difference(*map(commit_texts, fresh.values()))
             )
-    return load_with_stored_plan(spec, kept)
+    return None if spec.mechanism or kept == kept.names else load_with_stored_plan(spec, kept)

@@ -11,9 +11,9 @@ If the new plan only adds coordination, no data is lost.  So all nodes use the n
 nodes without a store.  If a channel becomes a part of transactions, senders may still have rows of
 that channel on their disks.  So the receiver still takes these, each as a transaction of its own.
 
-A new plan numbers its mechanisms by the order of the features, so an edit plans the stored features
-first: see `StoredPlan.places`.  A node also leaves each stored command in its queue if another
-queue ends.  If only the numbers then differ from a new cluster, the node says nothing.
+Each stored mechanism keeps its path: see `StoredPlan.names`.  A node also leaves each stored
+command in its queue if another queue ends.  If only the paths then differ from a new cluster, the
+node says nothing.
 """
 
 import logging
@@ -54,7 +54,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
 )
 from bloomish.runtime.node.replica.plan_record import recorded_plan
 from bloomish.runtime.node.replica.program_versions import Version, planned_version
-from bloomish.runtime.node.replica.recorded_choices import recorded_choices
+from bloomish.runtime.node.replica.recorded_choices import recorded_choices, stored_names
 from bloomish.runtime.node.replica.stored_rules import StoredRules, own_rules
 from bloomish.runtime.store.errors import KNOWN_FAULT, MIGRATE, StoreError
 from bloomish.runtime.store.upgrade import is_format_2
@@ -84,15 +84,15 @@ def with_stored_plan(
     gone = dropped_coordination(saved, newest.program) or _dropped_parts(parts, newest, file)
     gone |= packed_channels(newest.program) & single_row_channels(saved)
     version: Version | None = newest
-    order = StoredPlan(places=newest.kept.places)
+    names = stored_names(path)
     if is_refused:
         version = None
     elif gone:
         version = plan_like_stored(
-            saved, newest.program, file, name, order | StoredPlan(parts=parts)
+            saved, newest.program, file, name, names | StoredPlan(parts=parts)
         )
     elif channels_replaced_by_parts(saved, newest.program):
-        version = plan_like_stored(saved, newest.program, file, name, order) or newest
+        version = plan_like_stored(saved, newest.program, file, name, names) or newest
     if version and not gone:
         if stored_mechanisms(newest.program, name).logs and not stored_mechanisms(saved, name).logs:
             log.warning(

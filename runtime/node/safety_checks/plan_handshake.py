@@ -32,6 +32,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
+from bloomish.analysis.coordination.plan.mechanism_names import names_of
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.whole_channels import whole_channels
@@ -101,8 +102,8 @@ class NodeChoices:
         is_receiver = role_name(node) in plan.logs or bool(plan.parts)
         closed = carried - read_channels(program) if is_receiver else frozenset[str]()
         kept = replace(version.kept, unvoted=frozenset())
-        # All roles have the same places, so the record of any of them serves an empty disk.
-        is_kept = version.has_own_rules or replace(version.kept, places={}) != StoredPlan()
+        # All roles have the same names, so the record of any of them serves an empty disk.
+        is_kept = version.has_own_rules or version.kept != version.kept.names
         direct = frozenset(sent - carried)
         seals = version.seals * plan.has_seal
         locks = lock_editions(program)
@@ -129,7 +130,8 @@ class NodeChoices:
         """Return what a node has told.  Choices that only a later release knows are left out."""
         known = {name: value for name, value in data["plan"].items() if StoredPlan.is_known(name)}
         closed, direct = (frozenset(map(str, data[name])) for name in ("closed", "direct"))
-        plan = StoredPlan.from_data(known)
+        # A node of release 0.11.0 tells no digests.
+        plan = StoredPlan.from_data(known) | StoredPlan(is_numbered="digests" not in data)
         locks, seals = data[LOCKS], str(data["seals"])
         whole, read = (frozenset(map(str, data[name])) for name in ("whole", "read"))
         is_kept = bool(data["kept"])
@@ -153,7 +155,8 @@ class NodeChoices:
 
     def should_adopt(self, other: NodeChoices) -> bool:
         """Return whether this node, if its disk is empty, must plan with the choices of another."""
-        return other.is_kept or bool(self.conflict_with(other))
+        is_renamed = other.plan.is_numbered and any("_" in path for path in self.commits.values())
+        return other.is_kept or is_renamed or bool(self.conflict_with(other))
 
     def conflict_with(self, other: NodeChoices) -> str:
         """Return why two nodes cannot work together, or ""."""
@@ -212,7 +215,10 @@ class PlanHandshake:
         self._node_of = context.directory.address_of
         self._record = record_of(version)
         own = NodeChoices.of(version, self._node_of(context.address))
-        self._own = replace(own, digests=self._record.digests) if self._record else own
+        if record := self._record:
+            names = StoredPlan() if record.has_own_rules else names_of(record.steps)
+            own = replace(own, plan=own.plan | names, digests=record.digests)
+        self._own = own
         self._unasked = [
             process for process in context.directory.nodes if asks and process != context.address
         ]

@@ -37,7 +37,7 @@ from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.group.storage_program import LOG
 from bloomish.runtime.node.plan_validation import load_validated_target, require_complete_plan
-from bloomish.runtime.node.replica.cluster_mode import mode_of_stores
+from bloomish.runtime.node.replica.cluster_mode import mode_of_stores, with_mode
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.plan_record import recorded_target
 from bloomish.runtime.node.status.group_status import hosted_nodes, primary_by_node
@@ -620,22 +620,19 @@ def roles_to_launch(spec: TargetSpec, data: str | Path | None) -> Roles:
     Stores keep their mode, and may have recorded the plan.  If a new plan is refused, each node
     with a store decides.
     """
-    plain = None
-    if spec.coordinate is None:
-        stored = None
+    plain = load(spec.text)
+    stored = None
+    if spec.coordinate is None and data is not None:
         # A store may be damaged, which its node reports.  Or, in a reload, a node still uses it.
         with suppress(BloomishError):
-            stored = mode_of_stores(Path(data).glob("*.sqlite") if data is not None else ())
-        if stored is None:
-            spec = (plain := load(spec.text)).with_default_mode(spec)
-        elif stored:
-            spec = replace(spec, coordinate=True)
-    if data is not None and (recorded := recorded_target(spec, Path(data))):
+            stored = mode_of_stores(Path(data).glob("*.sqlite"))
+    spec = with_mode(ClusterFile(spec, {}), stored, plain).spec
+    if data is not None and (recorded := recorded_target(plain, spec, Path(data))):
         return target_roles(recorded)
     try:
         return target_roles(load_validated_target(load_target(spec, plain=plain)))
     except CannotBeCoordinated:
-        declared = target_roles(replace(load(spec.text), spec=spec))
+        declared = target_roles(replace(plain, spec=spec))
         if data is None or not any(_has_store(Path(data), node) for node in declared.nodes):
             raise
         return declared

@@ -1,16 +1,19 @@
 """Lets a single stopped node take today's plan, if no table and no channel changes.
 
 Its peers then notice nothing, and its log switches as in any upgrade.  So the store only has to
-forget its recorded steps: the next start plans, and records the new ones.
+forget its source: the next start plans, with the stored names, and records the new steps.
 """
 
+import json
 from contextlib import closing
 from pathlib import Path
 
 from bloomish import ir
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.plan_validation import require_complete_plan
+from bloomish.runtime.node.plan_validation import load_validated_target, require_complete_plan
+from bloomish.runtime.node.replica.adopted_plan import node_version
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     commit_paths,
     queue_paths,
@@ -18,8 +21,8 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     seal_wiring,
     stored_mechanisms,
 )
-from bloomish.runtime.node.replica.node_plan import load_node_program
 from bloomish.runtime.node.replica.plan_record import PLAN, recorded_plan
+from bloomish.runtime.node.replica.recorded_choices import stored_names, with_stored_names
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.migration.store_copies import folder_of
 from bloomish.runtime.store.errors import MIGRATE, StoreError, StoreInUse
@@ -28,13 +31,14 @@ from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import saved_program
 from bloomish.runtime.store.window_compatibility import has_same_windows
+from bloomish.targets.roles_and_nodes import target_roles
 
 
 def migrate_in_place(file: ClusterFile, data: Path, name: str, dry_run: bool) -> Path:
     """Let the next start of a node take the plan of a new cluster.  Return its store."""
     store = folder_of(data, name) / f"{name}.sqlite"
-    declared, newest = load_node_program(file, name)
-    require_complete_plan(declared.target, "a migration")
+    fresh = load_validated_target(load_target(file.spec))
+    require_complete_plan(fresh, "a migration")
     try:
         record, saved = recorded_plan(store), saved_program(store)
         if record is None or saved is None:
@@ -42,13 +46,16 @@ def migrate_in_place(file: ClusterFile, data: Path, name: str, dry_run: bool) ->
                 f"{store} has recorded no plan",
                 fix=f"start {name} once with this data folder, or " + MIGRATE,
             )
-        old, new = record.program, (newest.hosted or newest).program
+        declared = target_roles(with_stored_names(fresh, stored_names(store)), tuple(file.nodes))
+        newest = node_version(declared, declared.node_of_process(name))
+        old, new = record.program, newest.program
         is_same = _outline(old) == _outline(new) and has_same_windows(old, new)
         if not is_same or record.parts != newest.cluster_parts:
             raise BloomishError(f"the new plan gives {name} other tables or channels", fix=MIGRATE)
         if not dry_run:
             with closing(Store(store, name, saved, stored_program_values(saved), TABLES)) as opened:
-                opened.set_note(PLAN, "")
+                note = json.loads(opened.notes()[PLAN])
+                opened.set_note(PLAN, json.dumps(note | {"source": "", "has_own_rules": False}))
     except StoreInUse as fault:
         raise BloomishError(f"{name} is running", fix="stop that node first") from fault
     except StoreError as fault:

@@ -216,7 +216,9 @@ def test_a_timer_behind_a_log_needs_the_count_of_its_firings():
 @pytest.mark.slow
 def test_a_write_must_not_wait_in_the_memory_of_a_queue():
     plan = plan_of(CURED["a timer flushes an outbox"])
-    volatile = ir.Rule("volatile_1", "turn.volatile", (ir.Const("Wire.a"),), "<=", ())
+    heads = (rule.head for rule in plan.coordinated.roles[0].program.rules)
+    queue = next(head.partition(".")[0] for head in heads if head.startswith("turn_"))
+    volatile = ir.Rule("volatile_1", f"{queue}.volatile", (ir.Const("Wire.a"),), "<=", ())
     spoiled = with_server_rules(plan, lambda rules: (*rules, volatile))
     assert "rows of Wire.a must arrive once" in objections(spoiled)
 

@@ -119,15 +119,18 @@ class Answers:
         steps = [
             f"{one.mechanism} for {listed(sorted(one.entries))}"
             + f" by {listed(one.gate)}" * bool(one.gate)
-            + f" in {one.shards} logs" * (one.shards > 1)
-            + " in one log" * one.whole
+            + (f" in {one.shards} logs" if one.has_log and one.shards > 1 else "")
+            + " in one log" * (one in self._orders() and one.whole)
             for one in settling(self.made)
         ]
         return listed([*steps, *(f"refused {one.rule}" for one in self.made.plan.refusals)], "; ")
 
+    def _orders(self):
+        return [one for one in settling(self.made) if one.has_log or one.has_queue]
+
     def whole(self) -> str:
         """Return why a log has no shards."""
-        return listed(one.why_whole for one in settling(self.made))
+        return listed(one.why_whole for one in self._orders())
 
     def settles(self) -> str:
         return listed(rule for one in settling(self.made) for rule in one.rules)
@@ -150,7 +153,7 @@ class Answers:
 
     def apart(self) -> str:
         """Return the entries that change only some replicas."""
-        return listed(name for one in settling(self.made) for name in one.apart)
+        return listed(name for one in self._orders() for name in one.apart)
 
     # ------------------------------------------------------------------ the inserted rules
 
@@ -206,7 +209,8 @@ class Answers:
 
     def keys(self) -> str:
         """Return the keys of each kind of command; the others are applied alone."""
-        path = "order" if self.has(self.role.name, "order.deliver") == "yes" else "turn"
+        heads = sorted(rule.head for rule in self._rules(self.role.name))
+        path = next(found[1] for head in heads if (found := re.match(r"(order|turn_\w+)\.", head)))
         _, rules = command_batching_rules(
             infer_modes(AnalysisGraph(self.made.deployed.deployment)), self.role.name, [path]
         )
@@ -220,7 +224,7 @@ class Answers:
 
     def shares(self) -> str:
         """Return the kinds of commands that share ticks, as the plan lists them."""
-        return listed(label for one in settling(self.made) for label in one.together)
+        return listed(label for one in self._orders() for label in one.together)
 
     def calls(self, role: str) -> str:
         """Return the Python functions that a role needs."""
@@ -230,7 +234,7 @@ class Answers:
         """Return whether the log waits for late effects of a command."""
         return (
             "yes"
-            if any(rule.head in ("order.busy", "turn.busy") for rule in self._rules())
+            if any(re.fullmatch(r"(order|turn_\w+)\.busy", rule.head) for rule in self._rules())
             else "no"
         )
 

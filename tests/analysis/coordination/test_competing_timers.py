@@ -5,6 +5,7 @@ import pytest
 from bloomish import coordinate, simulate
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.order.mechanism import Order
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.report.plan_report import render
 from bloomish.targets.program_loading import load
@@ -116,7 +117,11 @@ def test_which_tables_have_rivals(changes, is_asked, written):
 
 
 def orders(made):
-    return {(one.role, one.mechanism) for one in made.plan.insertions if one.layout}
+    return {
+        (one.role, one.mechanism)
+        for one in made.plan.insertions
+        if isinstance(one, Order) and one.layout
+    }
 
 
 COPIES = stating('assume("copies", number, crews, duty)')

@@ -189,4 +189,23 @@ def test_a_node_does_without_a_removed_transaction(node, tmp_path):
 @pytest.mark.usefixtures("starts_with_gaps")
 def test_a_part_stays_in_its_commit_when_features_change_places(tmp_path):
     stored, edited = map(commit_paths, stored_and_edited(tmp_path, "pay1 pay2", "pay2 pay1"))
-    assert stored == edited == {"Wire.pay1": "commit", "Wire.pay2": "commit2"}
+    assert stored == edited == {"Wire.pay1": "commit_pay1", "Wire.pay2": "commit_pay2"}
+
+
+@pytest.mark.usefixtures("starts_with_gaps")
+@pytest.mark.parametrize(
+    ("before", "after", "paths"),
+    [
+        ("pay2", "pay1 pay2", {"Wire.pay1": "commit_pay1", "Wire.pay2": "commit"}),
+        ("pay1 pay2", "pay2", {"Wire.pay2": "commit_pay2"}),
+    ],
+    ids=["added", "removed"],
+)
+def test_a_stored_commit_keeps_its_name_beside_another_one(before, after, paths, tmp_path):
+    assert commit_paths(stored_and_edited(tmp_path, before, after)[1]) == paths
+
+
+def test_a_new_queue_has_the_name_of_its_channel_wherever_it_is_written(tmp_path):
+    stored, edited = map(queue_paths, stored_and_edited(tmp_path, "add2", "add1 add2"))
+    assert stored == {"Wire.add2": "turn_add2"}
+    assert edited == {"Wire.add1": "turn_add1", "Wire.add2": "turn_add2"}

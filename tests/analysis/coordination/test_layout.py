@@ -6,6 +6,7 @@ import pytest
 
 from bloomish import coordinate, simulate
 from bloomish.analysis.coordination.channels import subtracting_pass
+from bloomish.analysis.coordination.order.mechanism import Order
 from bloomish.analysis.report.plan_report import render
 from bloomish.programs import backups, chain, sharded_names
 from bloomish.targets.program_loading import load
@@ -104,7 +105,8 @@ def written(folder, client, server="", channel="", servers=3, clients=2):
 
 
 def order_at(made, role):
-    (found,) = (one for one in made.plan.insertions if one.role == role and one.layout)
+    orders = (one for one in made.plan.insertions if isinstance(one, Order))
+    (found,) = (one for one in orders if one.role == role and one.layout)
     return found
 
 

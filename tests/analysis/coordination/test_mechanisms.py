@@ -82,7 +82,7 @@ def test_a_mechanism_needs_one_file_and_one_row_in_the_table(monkeypatch):
     for words in ("1 channel in order", "7 messages", "all play", "colour   red", "no guarantee"):
         assert words in text
     (data,) = json.loads(json.dumps(as_data(made)))["insertions"]
-    assert (data["mechanism"], data["price"]["messages"], data["shards"]) == ("toy", 7, 1)
+    assert (data["mechanism"], data["price"]["messages"]) == ("toy", 7) and "shards" not in data
 
 
 def test_the_command_offers_the_option_of_each_mechanism():
@@ -142,7 +142,7 @@ def test_the_result_says_who_inserted_each_collection_and_rule_but_its_version_d
     )
     marks = {one.name: one.inserted_by for one in program.collections}
     assert {name for name, mark in marks.items() if not mark} == {"a", "value"}
-    assert marks["turn.queue"] == marks["turn.ordered_a"] == "coordination: order"
+    assert marks["turn_a.queue"] == marks["turn_a.ordered_a"] == "coordination: order"
     assert [rule.name for rule in program.rules if not rule.origin] == ["value_1"]
     assert "inserted_by" in to_json(program) and "inserted_by" not in serialize_program(program)
 

@@ -779,7 +779,7 @@ def stated(text: str) -> list[str]:
 )
 def test_the_result_is_an_ordinary_program_file(target: str, shards: int, tmp_path: Path) -> None:
     made = coordinate(str(PROGRAMS / target), shards=shards)
-    assert {one.shards for one in made.plan.insertions} == {shards}
+    assert {one.shards for one in made.plan.insertions if one.has_log} == {shards}
     file = tmp_path / "made.py"
     file.write_text(as_source_text(made.deployed.deployment))
     read = load(str(file))

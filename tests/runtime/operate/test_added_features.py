@@ -23,7 +23,7 @@ EDITS = {
     "before the others": (THREE, {"first": COUNT} | THREE, []),
     "before those of another role": ({"c": COUNT}, {"first": AT_THE_FRONT, "c": COUNT}, []),
     "without the first": (THREE, {"a": UNUSED, "b": COUNT, "c": COUNT}, []),
-    "joins two queues": (THREE, THREE | {"wipe": JOIN}, ["Wire.a"]),
+    "joins two queues": (THREE, THREE | {"wipe": JOIN}, ["Wire.b"]),
 }
 """The features before and after, and the commands that must change their queue."""
 

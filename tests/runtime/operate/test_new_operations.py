@@ -186,11 +186,11 @@ BANKS = ("bank-0", "bank-1")
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("path", "lines", "kind"),
-    [("order", "", '"copies"'), ("commit", TOGETHER, '"decides"')],
+    ("path", "added", "lines", "kind"),
+    [("order", "order_bank", "", '"copies"'), ("commit", "commit_to_bank", TOGETHER, '"decides"')],
     ids=["log", "commit"],
 )
-def test_a_feature_at_another_role_takes_no_stored_path(path, lines, kind, tmp_path):
+def test_a_feature_at_another_role_takes_no_stored_path(path, added, lines, kind, tmp_path):
     def paths(name):
         program = saved_program(tmp_path / name / f"{name}.sqlite")
         return {one for one in durable_modules(program) if one.startswith(path)}
@@ -207,6 +207,7 @@ def test_a_feature_at_another_role_takes_no_stored_path(path, lines, kind, tmp_p
         site.found(*names)
         site.nodes[GATE].insert("new", [(2,)])
         has_totals(site, 202, 202, 201, 201, names=(*BANKS, *STORES))
+        until(lambda: site.run("status")[0] == 0)  # both logs have one identity
         assert not any("kept_plan" in node.status() for node in site.nodes.values())
         site.stop(GATE)
         shutil.rmtree(tmp_path / GATE)
@@ -214,4 +215,4 @@ def test_a_feature_at_another_role_takes_no_stored_path(path, lines, kind, tmp_p
         assert site.run("members", "replace", GATE, "--empty")[0] == 0
         site.nodes[GATE].insert("old", [(3,)])
         has_totals(site, 405, 405)
-    assert (paths("store-0"), paths("bank-0")) == ({path}, {f"{path}2"})
+    assert (paths("store-0"), paths("bank-0")) == ({path}, {added})

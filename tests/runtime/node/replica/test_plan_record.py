@@ -112,6 +112,28 @@ def test_no_node_plans_an_edit_whose_plan_was_saved(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+def test_a_plan_that_is_saved_against_the_cluster_keeps_its_log(tmp_path, monkeypatch, capsys):
+    plan = coordinate.coordinate_deployment
+    with later_release(tmp_path, monkeypatch) as site:
+        source = SOURCE.replace("10 *", "100 *").replace('"copies"', '"varies"')
+        (edited := tmp_path / "varying.py").write_text(source)
+        words = ["coordinate", str(edited), "--save-plan", "--against", str(site.file)]
+        site.found(*SERVERS)
+        assert run(words) == 2 and "no node of web has told" in capsys.readouterr().err
+        site.found("web-0")
+        with other_planner(monkeypatch, f"{tmp_path} of the author", plan):
+            assert run(words) == 0 and "keeps the mechanisms" in capsys.readouterr().out
+        set_mode(site, f'{COORDINATED}\nname = "{site.program}"')
+        site.install(str(edited))
+        for name in (*SERVERS, "web-0"):
+            site.stop(name)
+            site.found(name)
+        until(lambda: all(runs_new_rules(site.nodes[name]) for name in SERVERS))
+        add(site, 1, 2, 102)
+        assert len(site.nodes["server-0"].status()["logs"]) == 1
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ["is gone", "does nothing"])
 def test_the_stored_rules_run_if_a_step_no_longer_fits(change, tmp_path, monkeypatch):
     with later_release(tmp_path, monkeypatch) as site:

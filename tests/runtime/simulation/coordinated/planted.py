@@ -1,5 +1,6 @@
 """Faults that an insertion might have.  Each takes a coordinated deployment, and spoils it."""
 
+import re
 from dataclasses import replace
 
 from bloomish import ir
@@ -116,7 +117,7 @@ def repetitions_count(rule):
 
 @in_rules
 def one_node_misses_its_parts(rule):
-    if rule.head == "commit.deliver":
+    if re.fullmatch(r"commit\w*\.deliver", rule.head):
         is_first = ir.Method("endswith", ir.Here(), (ir.Const("-0"),))
         return replace(rule, body=(*rule.body, ir.Condition(is_first)))
     return rule
@@ -124,7 +125,7 @@ def one_node_misses_its_parts(rule):
 
 @in_rules
 def one_replica_gets_no_commands(rule):
-    if rule.head in ("order.due", "order.deliver"):
+    if re.fullmatch(r"order(_\D\w*)?\.(due|deliver)", rule.head):
         is_last = ir.Method("endswith", ir.Here(), (ir.Const("-2"),))
         return replace(rule, body=(*rule.body, ir.Condition(ir.Unary("not", is_last))))
     return rule
