@@ -310,7 +310,7 @@ def upgrade_tables(
     queues = [guard.scope for guard in old.guards if LOCAL_ORDER in guard.by]
     counters = {f"{queue}.{name}" for queue in queues for name in QUEUE_RECORDS}
     counters |= {*filter(is_sink_counter, before)}
-    for name in before.keys() - sources.values() - FEATURE_TABLES - counters:
+    for name in before.keys() - sources.values() - _dispensable_tables(new) - counters:
         if count := len(list(tables.get(name, ()))):
             has = f"has {pluralize(count, 'row')}"
             problems.append(
@@ -337,6 +337,12 @@ def upgrade_tables(
     if EARLIER in after and (changes := [*changed_signatures(old, new, goes_back)]):
         result[EARLIER] = _earlier_signatures(changes, result)
     return result
+
+
+def _dispensable_tables(new: ir.Program) -> set[str]:
+    """Return the stored tables that a program may drop with their rows."""
+    lines = (line for line in new.intents if line.kind == "forgets")
+    return {*FEATURE_TABLES, *(name for line in lines for name in line.collections)}
 
 
 def _earlier_signatures(
@@ -415,7 +421,7 @@ def _check_schemas(old: ir.Program, new: ir.Program, path: Path) -> None:
             "the old rules write to it",
             "keep it in this version, without these rules",
         )
-        for name in sorted(before.keys() - sources.values() - FEATURE_TABLES)
+        for name in sorted(before.keys() - sources.values() - _dispensable_tables(new))
         if name in written
     ]
     problems += [
@@ -506,7 +512,7 @@ def _missing_table_message(
     if any(one.name == name and one.kind == "table" for one in new.collections) and not new.service:
         return Message(
             f"the table {name} is no longer durable, and {why}",
-            "keep it durable. To drop its rows instead, stop all nodes, and migrate the cluster",
+            f'keep it durable. To drop its rows instead, write `assume("forgets", {name})`',
         )
     return (
         f"the table {name} is gone, and {why}\n"

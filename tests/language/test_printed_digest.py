@@ -7,7 +7,11 @@ from functools import cache
 import pytest
 
 from bloomish import coordinate
+from bloomish.analysis.check_pipeline import as_deployment
+from bloomish.analysis.coordinate import coordinate_deployment
+from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
 from bloomish.notation.printer import deployment_text
+from bloomish.runtime.earlier_releases.store_choices import NUMBERED
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.targets.program_loading import load
 from tests.runtime.simulation.coordinated.programs import generated
@@ -28,7 +32,7 @@ ONE_SEAT = "notin(seats(seat, _))", "notin(seats(_, _))"
 SUBCLASS = (
     "cluster = Cluster(desk=Desk)",
     "class More(Desk):\n"
-    "    Desk.seats(seat + 1, who) <+ Desk.turn_claim.ordered_claim(seat, who)\n"
+    "    Desk.seats(seat + 1, who) <+ Desk.turn.ordered_claim(seat, who)\n"
     "cluster = Cluster(desk=More)",
 )
 NUMBERS = itertools.count()
@@ -36,7 +40,8 @@ NUMBERS = itertools.count()
 
 @cache
 def printed():
-    return deployment_text(coordinate(cluster_in(DESK)).deployed.deployment)
+    made = coordinate_deployment(as_deployment(cluster_in(DESK)), PlanRequest(kept=NUMBERED))
+    return deployment_text(made.deployed.deployment)
 
 
 def loaded(folder, text):

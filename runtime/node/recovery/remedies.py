@@ -213,8 +213,8 @@ class RemedySearch:
             if self._probe([*rows, *_skip_rows({**ranges, name: []})]) is None:
                 self.stalled = faults[min(faults)]
                 return rows
-        # Stalling is not possible: the log has no rules for it, or it runs the rules of an older
-        # release, in which a command may belong to no round.
+        # Stalling is not possible: the log has no rules for it, or it runs stored rules in which a
+        # command may belong to no round.
         for fault in faults.values():
             if is_too_large(fault) or self._is_interruption(fault):
                 raise UnrecoverableTick(fault)

@@ -20,6 +20,7 @@ from bloomish.analysis.coordination.order.log_placement import RowRateEstimator,
 from bloomish.analysis.coordination.order.sharding_analysis import key_columns
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.monotonicity_inference import infer_modes
+from bloomish.ir.rule_origins import ORDER
 from bloomish.ir.text import TextWriter
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
@@ -209,8 +210,8 @@ class Answers:
 
     def keys(self) -> str:
         """Return the keys of each kind of command; the others are applied alone."""
-        heads = sorted(rule.head for rule in self._rules(self.role.name))
-        path = next(found[1] for head in heads if (found := re.match(r"(order|turn_\w+)\.", head)))
+        heads = sorted(rule.head for rule in self._rules(self.role.name) if rule.origin == ORDER)
+        path = next(one[1] for head in heads if (one := re.fullmatch(r"(\w+)\.deliver", head)))
         _, rules = command_batching_rules(
             infer_modes(AnalysisGraph(self.made.deployed.deployment)), self.role.name, [path]
         )
@@ -234,7 +235,7 @@ class Answers:
         """Return whether the log waits for late effects of a command."""
         return (
             "yes"
-            if any(re.fullmatch(r"(order|turn_\w+)\.busy", rule.head) for rule in self._rules())
+            if any(re.fullmatch(r"(order|turn)\w*\.busy", rule.head) for rule in self._rules())
             else "no"
         )
 

@@ -336,7 +336,7 @@ def test_a_read_of_an_input_writes_nothing(writes):
     world = world_of(store())
     world.insert("server-0", "put", [(1, 7)])
     wait(world, 1)
-    assert writes["turn_b.queue"] == 2
+    assert writes["turn_a.queue"] == 2
     writes.clear()
     for number in range(0, 20, 2):
         world.insert("server-0", "ask", [(1, number), (1, number + 1)])
@@ -408,7 +408,7 @@ def test_a_read_whose_answer_is_kept_waits_on_the_disk(writes):
     writes.clear()
     world.insert("client-0", "ask", [(1, 0)])
     wait(world, 1)
-    assert world.rows("client-0", "seen") == [(0, 7)] and writes["turn_b.queue"] == 2
+    assert world.rows("client-0", "seen") == [(0, 7)] and writes["turn_a.queue"] == 2
 
 
 # ------------------------------------------------------------------ one queue, and its label

@@ -4,10 +4,9 @@ import shutil
 
 import pytest
 
-from bloomish import BloomishError
 from bloomish.runtime.store.upgrade import saved_program
+from tests.releases.test_repaired_plans import runs_new_rules
 from tests.runtime.operate.edits.sites import site_of
-from tests.runtime.operate.migration.support import migrate
 from tests.waiting import until
 
 SOURCE = """
@@ -25,8 +24,7 @@ class Board(Wire):
     scores(who, n) <= tell(_, who, n)
     cache(n) <= score(_, n)
     Wire.news(node, n) <~ score(_, n) & screens(node)
-    # later: assume("forgets", cache)
-    # new: assume("bounded", Wire.news)
+    # new: assume("forgets", cache); assume("bounded", Wire.news)
     # new: top = output(place=Key(int), who=str); top(index(n), who) <= scores(who, n)
 class Screen(Wire):
     shown = output(n=int)
@@ -39,10 +37,11 @@ NAMES = BOARD, OTHER, SCREEN = "board-0", "board-1", "screen-0"
 
 @pytest.mark.slow
 def test_the_lines_hold_after_an_edit_and_after_a_restore(tmp_path, caplog):
-    def score(number, cached):
+    def score(number):
+        """Check that only the cache has forgotten the earlier scores."""
         site.nodes[BOARD].insert("score", [("ann", number)])
         until(lambda: len(site.rows("scores", OTHER)) == number)
-        assert sorted(site.rows("cache", BOARD)) == cached
+        assert site.rows("cache", BOARD) == [(number,)]
 
     def loss_of_news():
         collections = saved_program(tmp_path / BOARD / f"{BOARD}.sqlite").collections
@@ -50,20 +49,16 @@ def test_the_lines_hold_after_an_edit_and_after_a_restore(tmp_path, caplog):
 
     (file := tmp_path / "boards.py").write_text(SOURCE)
     with site_of(tmp_path, file, *NAMES, settings="coordinate = true") as site:
-        score(1, cached=[(1,)])
-        site.stop(*NAMES)
+        score(1)
+        site.stop(BOARD)
         assert not loss_of_news()
         file.write_text(SOURCE.replace("# new: ", ""))
-        site.found(*NAMES)
-        score(2, cached=[(1,), (2,)])
-        site.stop(*NAMES)
-        assert loss_of_news() == "bounded"
-        file.write_text(file.read_text().replace("# later: ", ""))
-        with pytest.raises(BloomishError, match="cache is no longer durable, and has 2 rows"):
-            site.found(BOARD)
-        migrate(site, *(f"--without={SCREEN}",) * (not any((tmp_path / SCREEN).glob("*.sqlite"))))
-        site.found(*NAMES)
-        score(3, cached=[(3,)])
+        site.found(BOARD)
+        for name in (OTHER, SCREEN):
+            site.stop(name)
+            site.found(name)
+        until(lambda: all(runs_new_rules(site.nodes[name]) for name in (BOARD, OTHER)))
+        score(2)
         status, said = site.run("backup", backup := tmp_path / "all.zip")
         assert status == 0, said
         site.stop(*NAMES)
@@ -72,6 +67,6 @@ def test_the_lines_hold_after_an_edit_and_after_a_restore(tmp_path, caplog):
         status, said = site.run("restore", backup, "--data", tmp_path / "{node}")
         assert status == 0, said
         site.found(*NAMES)
-        score(4, cached=[(4,)])
+        score(3)
         assert "not proved: board.top" in caplog.text and site.run("status")[0] == 0
     assert loss_of_news() == "bounded"
