@@ -178,8 +178,14 @@ def test_nothing_is_overwritten(tmp_path):
     ("right", "wrong", "words"),
     [
         ("buyers(event=event) & sold(", "sold(", "does not read the call of `buyers`"),
-        (".stale(seconds=10)", "", "answers a revoked user"),
+        (
+            ".stale(seconds=10)",
+            "\n    team = query(offline=True).returns(user=str)"
+            "\n    team.answer(user=user) <= team() & staff(user=user)",
+            "answers a revoked user",
+        ),
     ],
+    ids=["unread call", "revocation"],
 )
 def test_a_warning_fails_the_tests_of_the_project(right, wrong, words, tmp_path):
     folder = tmp_path / "ticket_desk"

@@ -303,6 +303,10 @@ class RoleRules:
         ):
             return False
         # A value travels in parts.  Views and answers may show that, but nothing may keep it.
+        return self._keeps_gaps(readers, derived)
+
+    def _keeps_gaps(self, readers: Sequence[ir.Rule], derived: Set[str]) -> bool:
+        """Return whether a rule stores, sends or checks what follows from missing rows."""
         unasked = [rule for rule in readers if not self._is_asked(rule)]
         seen = reachable_from(
             (rule.head for rule in unasked if self._sees_gaps(rule, derived)),
@@ -327,8 +331,18 @@ class RoleRules:
         ordered = {one.name for one in self._program.collections if one.fifo}
         if not ordered & self.written[table]:
             return False
-        return self._meets([name for name, by in self.written.items() if by & ordered], table) or (
-            any(self._sees_gaps(rule, derived) for rule in readers if not self._is_asked(rule))
+        if self._meets([name for name, by in self.written.items() if by & ordered], table):
+            return True
+        # A view with a total of the rows so far shows no more than the table itself does.
+        totals = (rule for rule in readers if mentions(rule, ir.Aggregate))
+        views = [
+            rule
+            for rule in totals
+            if not (self.triggers([rule]) or any(atom.negated for atom in atoms_of(rule)))
+        ]
+        others = (rule for rule in readers if rule not in views and not self._is_asked(rule))
+        return self._keeps_gaps(readers, derived) or any(
+            self._sees_gaps(rule, derived) for rule in others
         )
 
     def _meets(self, tables: Iterable[str], table: str) -> bool:

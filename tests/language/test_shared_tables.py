@@ -100,6 +100,13 @@ def test_the_order_of_fifo_messages_must_not_show(rules):
     assert "out of order" in judged(rules, is_fifo=True)["a"].obstacle
 
 
+def test_a_view_may_count_the_rows_of_fifo_messages_but_no_table_may_keep_that_count():
+    counts = [COPY, "listed(count()) <= a(_, _)"]
+    assert not judged(counts, is_fifo=True)["a"].obstacle
+    keeps = [*counts, "noted(n) <+ listed(n)"]
+    assert "out of order" in judged(keeps, is_fifo=True)["a"].obstacle
+
+
 def test_a_table_is_shared_only_if_all_nodes_are_meant_to_hold_it():
     to_one = "told(here, n) <~ go(n)"
     assert not judged([COPY, 'assume("varies", a)'])

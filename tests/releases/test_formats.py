@@ -8,6 +8,7 @@ from contextlib import closing
 import pytest
 
 from bloomish.cli.main import run
+from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import decode_value
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.node_plan import load_node_program
@@ -112,7 +113,7 @@ def test_a_store_of_a_later_release_is_refused(tmp_path, capsys, note, value, na
     tables(path, cluster)
     change(path, f"UPDATE \"-bloomish\" SET value = '{value}' WHERE name = '{note}'")
     with pytest.raises(
-        StoreError, match=rf"{named}, and this is bloomish {__version__} \(format 3"
+        BloomishError, match=rf"{named}, and this is bloomish {__version__} \(format 3"
     ):
         tables(path, cluster)
     assert run(["data", "export", str(path)]) == 2 and value in capsys.readouterr().err

@@ -9,6 +9,8 @@ given away before.  It cannot know that by itself, but its peers can:
 - A node remembers the first disk that it hears of for each peer.
 - A node that is greeted with another disk than its own has *lost* that disk, and writes this down.
 - An operator may accept the loss.  The node's handshakes then say which disks it *replaces*.
+- A node with rows that no peer can bring back renames its disk at each start, and replaces the
+  earlier names.  A copy from before that start lacks the new name, so it counts as a lost disk.
 
 A node with a queue, a commit or a window is *guarded*.  While its disk is lost, it exchanges no
 rows with peers and takes none from clients.  Any other node goes on, with a warning.  A
@@ -60,6 +62,8 @@ WITHOUT_ROWS = "without_rows"
 """A node sets this field of a handshake that has come as a request, and not before rows."""
 RETRY = 1.0
 """Seconds until a peer that has not answered is greeted again."""
+FORMER_NAMES = 1000
+"""How many earlier names a renamed disk keeps.  A peer that knows none of them reports a loss."""
 ONE_HISTORY = (
     "stop the nodes of the old cluster, and start all nodes with the stores of one restore or "
     "migration"
@@ -145,7 +149,9 @@ class DiskHandshake:
         is_open = store is None or store.is_new or has_log
         self._history: str | None = kept.get("history") or (None if is_open else "")
         """The restore that this disk comes from, or "".  A new disk takes its first peer's."""
-        if store is not None and not has_log and not self._disk:
+        renames = bool(needs.closed) and not (self._lost or context.primary)
+        if store is not None and not has_log and (renames or not self._disk):
+            self._replaces = [*self._replaces, *filter(None, [self._disk])][-FORMER_NAMES:]
             self._disk = token_hex(8)
             try:
                 self._save_known_disks()
@@ -160,7 +166,7 @@ class DiskHandshake:
         path = store.path if store and self._waits and not context.primary else None
         self.waiting = BootstrapWait(context, (), (), path, path is not None, version)
         self._has_own_entries = needs.has_own_entries
-        must_know = self._is_guarded or self._has_own_entries or bool(needs.rosters)
+        must_know = self._is_guarded or self._has_own_entries or renames or bool(needs.rosters)
         greets = store is not None and not has_log and must_know
         self._silent = self._peers if greets or self._waits or context.primary else []
         """The peers that this node has yet to greet."""
@@ -412,7 +418,7 @@ class DiskHandshake:
         await self._shake_hands_with(self._peers)
         if not self._lost:
             return is_rebuilt
-        self._replaces = sorted({*self._replaces, *self._lost.values()})
+        self._replaces = [*dict.fromkeys((*self._replaces, *self._lost.values()))]
         self._lost = {}
         self._save_known_disks()
         self._context.log.warning("an operator has accepted the loss of this node's earlier disk")

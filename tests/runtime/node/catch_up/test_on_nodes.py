@@ -182,6 +182,24 @@ def test_a_roster_does_not_grow_and_a_lost_disk_fails_if_a_table_cannot_catch_up
         until(lambda: site.is_ready(B))
 
 
+def test_an_older_disk_fails_if_a_table_cannot_catch_up(site_of):  # noqa: F811
+    with site_of(Site, KEYED) as site:
+        site.begin()
+        site.stop(A)
+        shutil.copytree(site.folder(A), "older")
+        site.start(A)
+        site.put("second")
+        site.wait_for_health()
+        site.restart(A, folder="older")
+        site.status("cannot get the earlier rows of `words`")
+        site.run("status", 1)
+        site.restart(A)
+        site.wait_for_health()
+        site.restart(A, folder="older")
+        site.run(f"members replace {A} --empty")
+        site.wait_for_health()
+
+
 MERGE = "counts(node, n) <= share(_, node, n)"
 RAISE = "counts(here, n + m) <+ bump(m) & counts(here, n)"
 PLANNED = "coordinate = true"
