@@ -97,6 +97,7 @@ def test_a_service_gets_errors_then_warnings_then_classes(project):
 
         closing = "    close = operation(account=str)\n    balance(a) <- close(a)\n"
         noted = BANK.replace("    transfer.refuse", f"{closing}    transfer.refuse", 1)
+        noted = noted.replace(", offline=True", "")  # a deposit and a closing do not commute
         editor.save(path, noted)
         assert await editor.diagnostics(path) == []
         note = (line_of(noted, "<- close"), lsp.DiagnosticSeverity.Information, "missing-row")
