@@ -68,7 +68,8 @@ def summary_lines(report: Report) -> Iterator[str]:
     merged = ", ".join(name for name, table in found.shared.items() if not table.obstacle)
     stranded = ", ".join(name for name, table in found.shared.items() if table.is_stranded)
     parts = [f"fetches {merged}"] * bool(merged) + [f"lacks {stranded} for good"] * bool(stranded)
-    lines = [f"a new or empty node {', and '.join(parts)}"] * bool(parts)
+    mode = "as written, " * (report.planned is None and report.needs_coordination)
+    lines = [f"{mode}a new or empty node {', and '.join(parts)}"] * bool(parts)
     if names := ", ".join(found.unstated):
         lines.append(f"no node fetches {names}: {UNSTATED}")
     if names := ", ".join(found.own_entries):

@@ -613,6 +613,7 @@ async def run_until_stopped(
         {NO_GROWTH + role.name: sorted(role.nodes)} if is_closed else {},
         others,
         bool(sharing.own_entries),
+        bool(sharing.tables or sharing.stranded or sharing.own_entries),
     )
     if role.groups:
         loaded = ({ROLE: role.groups[group]}, newest)

@@ -40,7 +40,7 @@ from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.adopted_plan import node_version
 from bloomish.runtime.node.replica.cluster_mode import mode_of_stores, with_mode
 from bloomish.runtime.node.replica.inserted_mechanisms import dropped_coordination
-from bloomish.runtime.node.replica.node_plan import load_node_program, replay
+from bloomish.runtime.node.replica.node_plan import load_node_program, replay, with_kept_calls
 from bloomish.runtime.node.replica.plan_record import PLAN, PlanRecord, recorded_plan
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.replica.recorded_choices import (
@@ -267,7 +267,7 @@ def version_for_import(file: ClusterFile, store: Path, lines: Iterable[str]) -> 
     node = store.stem
     file = with_mode(file, mode_of_stores([store]), plain := load(file.spec.text))
     if not _is_planned(file, plain):
-        return _alone(load_node_program(file, node)[1])
+        return _alone(load_node_program(with_kept_calls(file, saved_program(store)), node)[1])
     export = Export.read(lines, file)
     if saved_program(store):
         with suppress(BloomishError):  # the import may be what makes the store fit

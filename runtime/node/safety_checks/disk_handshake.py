@@ -9,8 +9,8 @@ given away before.  It cannot know that by itself, but its peers can:
 - A node remembers the first disk that it hears of for each peer.
 - A node that is greeted with another disk than its own has *lost* that disk, and writes this down.
 - An operator may accept the loss.  The node's handshakes then say which disks it *replaces*.
-- A node with rows that no peer can bring back renames its disk at each start, and replaces the
-  earlier names.  A copy from before that start lacks the new name, so it counts as a lost disk.
+- A node that shares tables renames its disk at each start, and replaces the earlier names.  A copy
+  from before that start lacks the new name, so it counts as a lost disk.
 
 A node with a queue, a commit or a window is *guarded*.  While its disk is lost, it exchanges no
 rows with peers and takes none from clients.  Any other node goes on, with a warning.  A
@@ -86,12 +86,14 @@ class SafetyRequirements(NamedTuple):
     """The programs of the other roles, whose broadcasts may fill this node's tables."""
     has_own_entries: bool = False
     """See `checks/own_entries.py`."""
+    shares_tables: bool = False
 
 
 def disk_loss_text(witnesses: Sequence[str], is_guarded: bool) -> str:
     """Return what is wrong with a node whose earlier disk is known to these peers."""
     effect = "so it takes no rows" if is_guarded else "so it may lack rows that it has acknowledged"
-    return f"has lost its disk: it had another one when it met {', '.join(witnesses)}, {effect}"
+    met = ", ".join(witnesses)
+    return f"has lost its disk: it had another or a newer one when it met {met}, {effect}"
 
 
 def history_mismatch_text(first: str, second: str) -> str:
@@ -149,7 +151,7 @@ class DiskHandshake:
         is_open = store is None or store.is_new or has_log
         self._history: str | None = kept.get("history") or (None if is_open else "")
         """The restore that this disk comes from, or "".  A new disk takes its first peer's."""
-        renames = bool(needs.closed) and not (self._lost or context.primary)
+        renames = needs.shares_tables and not (self._lost or context.primary)
         if store is not None and not has_log and (renames or not self._disk):
             self._replaces = [*self._replaces, *filter(None, [self._disk])][-FORMER_NAMES:]
             self._disk = token_hex(8)
@@ -166,7 +168,7 @@ class DiskHandshake:
         path = store.path if store and self._waits and not context.primary else None
         self.waiting = BootstrapWait(context, (), (), path, path is not None, version)
         self._has_own_entries = needs.has_own_entries
-        must_know = self._is_guarded or self._has_own_entries or renames or bool(needs.rosters)
+        must_know = self._is_guarded or self._has_own_entries or bool(needs.rosters or needs.closed)
         greets = store is not None and not has_log and must_know
         self._silent = self._peers if greets or self._waits or context.primary else []
         """The peers that this node has yet to greet."""
@@ -339,6 +341,7 @@ class DiskHandshake:
             return
         is_first = not self._lost
         self._lost[peer] = known
+        self._has_caught_up &= not is_first
         if is_first and self._is_guarded:
             self._context.log.error("%s", self._disk_loss_message())
             self.on_loss()
@@ -381,7 +384,7 @@ class DiskHandshake:
     # -- the life cycle of a node
 
     async def before_first_tick(self) -> None:
-        """Ask the peers about an empty disk.  Raise BloomishError if the node must not begin."""
+        """Ask the peers about this disk.  Raise BloomishError if the node must not begin."""
         if self._is_empty:
             self._silent = await self._shake_hands_with(self._silent)
             while self._waits and self._silent and not (self._lost or self.waiting.restored):
@@ -396,6 +399,8 @@ class DiskHandshake:
                 await self._shake_hands_with(self._peers)
             if self._other_rosters:
                 raise BloomishError(self._other_rosters)
+        elif self._has_own_entries:  # its disk may be an older copy
+            self._silent = await self._shake_hands_with(self._silent)
         if self._store is not None and not self._context.primary:  # the storage node has done that
             save_rosters(self._store.path, self._stored_rosters)
 

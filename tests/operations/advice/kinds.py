@@ -33,7 +33,7 @@ def mark(word: str) -> int:
     return kinds.compute_mark(word)
 """
 AS_SERVICE = f"""{HEAD}
-class Words(Service):
+class Words(Service, offline=True):
     words = table(word=Key(str), mark=int)
     notes = table(word=str)
     put = operation(word=str, ordered=True)

@@ -282,18 +282,26 @@ def test_a_counter_that_cannot_be_merged_waits_for_its_own_entry(site_of):  # no
         site.wait_for_health()
 
 
-def test_a_node_that_counts_in_a_table_of_its_own_waits_for_the_operator(site_of):  # noqa: F811
+@pytest.mark.parametrize("disk", ["empty", "older"])
+def test_a_node_that_counts_in_a_table_of_its_own_waits_for_the_operator(site_of, disk):  # noqa: F811
     own = (
         "mine = table(n=Max(int), durable=True)\n    mine <= [(0,)]\n"
         "    mine(n + m) <+ bump(m) & mine(n)\n    counts(here, n) <= mine(n)"
     )
     with site_of(Site, GOSSIP.edited(RAISE, own)) as site:
+        site.start(A)
+        holds(site, "counts", [(A, 0)])
+        site.stop(A)
+        shutil.copytree(site.folder(A), "older")
         site.start(A, B, C)
         insert(site, A, "bump", [(2,)])
         holds(site, "counts", [(A, 2), (B, 0), (C, 0)])
-        site.replace_disk(A)
-        holds(site, "counts", [(A, 2), (B, 0), (C, 0)])
+        if disk == "older":
+            site.restart(A, folder="older")
+        else:
+            site.replace_disk(A)
         assert is_held(A)
+        holds(site, "counts", [(A, 2), (B, 0), (C, 0)])
         site.status("it counts on from `mine`")
         site.run("status", 1)
         site.run(f"members replace {A} --empty")
