@@ -6,7 +6,7 @@ a, b, n, word = variables("a b n word")
 
 
 # fmt: off
-class Bulky(Service):
+class Bulky(Service, offline=True):
     digits = const(digit=int)
     notes = table(word=str)
     sifted = table(word=str)

@@ -59,7 +59,7 @@ _HEAD = """
 from bloomish import *
 from bloomish import _
 memo, n, shop, user = variables("memo n shop user")
-class Books(Service):
+class Books(Service, offline=True):
 """
 
 

@@ -6,7 +6,7 @@ n, word = variables("n word")
 
 
 # fmt: off
-class Tickets(Service):
+class Tickets(Service, offline=True):
     left = counter(escrow=True)
     sold_out = invariant(n=int)
     printed = table(word=str)

@@ -45,7 +45,7 @@ class Weighed(Program):
     taken(request, number + 1) <= ask(_, here, request, _) & last(number)
 
 
-class Weights(Service):
+class Weights(Service, offline=True):
     time_limit(seconds=5)
     notes = table(word=str)
     weights = table(word=Key(str), weight=int)
