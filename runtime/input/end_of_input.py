@@ -100,11 +100,18 @@ class EndOfInput:
     """The (node, end input) pairs that have already received a row."""
     latest: dict[ir.Type, Any] = field(default_factory=dict)
     """The greatest time that has occurred in an input with a watermark, by its type."""
+    ends_foreign_parts: bool = False
+    """Whether a declared end also ends the parts that only the inputs of other nodes name.  An
+    inserted end always does."""
 
     def __post_init__(self) -> None:
         self._end_inputs = {node: end_inputs(program) for node, program in self.programs.items()}
         ends = (end for own in self._end_inputs.values() for end in own)
-        self._inserted_ends = {end for end in ends if is_inserted_end(end.collection)}
+        self._wide_ends = {
+            end
+            for end in ends
+            if is_inserted_end(end.collection) or (self.ends_foreign_parts and not end.watermark)
+        }
         self._columns = {
             (node, collection.name): {column.name: column.type for column in collection.columns}
             for node, program in self.programs.items()
@@ -131,7 +138,7 @@ class EndOfInput:
             elif all(column.name in columns for column in end.key):
                 self._record_parts(end, columns, rows)
         # An invoice without any payment asks about a part that only the invoice names.
-        for end in self._inserted_ends:
+        for end in self._wide_ends:
             if all(columns.get(column.name) == column.type for column in end.key):
                 self._record_parts(end, columns, rows)
 

@@ -50,7 +50,8 @@ def read_store_marks(store: Path) -> Marks:
                 f"SELECT * FROM {quote_identifier(META)} WHERE name IN (?, ?)", (NOTE, DISKS)
             )
         )
-        disks = [json.loads(notes.get(NOTE, "{}")).get("disk")]
+        own = json.loads(notes.get(NOTE, "{}"))
+        disks = [own.get("first_name") or own.get("disk")]
         disks += json.loads(notes.get(DISKS, "{}")).values()
         return frozenset((*filter(None, disks), *_marks_of_logs(db)))
 

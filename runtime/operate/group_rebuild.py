@@ -193,7 +193,7 @@ def rebuilt_state(
         progress={peer: rebuilt_peers.progress_with(peer, stored.tables) for peer in peers},
     )
     replaced = {note["disk"], *note.get("replaces", ()), *note.get("lost", {}).values()}
-    note |= {"disk": token_hex(8), "replaces": sorted(replaced), "lost": {}}
+    note |= {"disk": token_hex(8), "first_name": "", "replaces": sorted(replaced), "lost": {}}
     note[rebuilt_peers.OWN] = rebuild
     return HostedState(tables, {**stored.notes, NOTE: json.dumps(note)}), given_up
 

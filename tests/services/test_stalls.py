@@ -7,9 +7,13 @@ from bloomish.runtime.evaluate.evaluators import make_evaluator
 from tests.services.simulated import cluster_of
 
 
+class LoneBank(Bank, offline=True):
+    pass
+
+
 @pytest.mark.slow
 def test_requests_are_turned_away_for_a_moment_after_a_stall():
-    member = cluster_of(Bank, free=frozenset()).members[0]
+    member = cluster_of(LoneBank, free=frozenset()).members[0]
     replica = make_evaluator(member.program, member.externals, node="a", rosters={"replica": ["a"]})
     beats = iter(range(1, 1000))
 

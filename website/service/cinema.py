@@ -13,7 +13,7 @@ class Cinema(Service):
 
     buy = operation(seat=str, user=str)
     review = operation(text=str, offline=True)
-    owner = query(seat=str).returns(user=str)
+    owner = query(seat=str, offline=True).returns(user=str)
 
     buy.refuse("taken") <= buy(seat, _) & sold(seat, _)
     sold(seat, user) <+ buy(seat, user)

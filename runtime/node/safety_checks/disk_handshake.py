@@ -148,12 +148,15 @@ class DiskHandshake:
         self._has_caught_up: bool = kept.get("caught_up", False)
         self._replaces: list[str] = kept.get("replaces", [])
         self._disk: str = "" if has_log else kept.get("disk", "")
+        self._first_name: str = kept.get("first_name", "")
+        """The name of a renamed disk before its first renaming.  Backups know it by that."""
         is_open = store is None or store.is_new or has_log
         self._history: str | None = kept.get("history") or (None if is_open else "")
         """The restore that this disk comes from, or "".  A new disk takes its first peer's."""
         renames = needs.shares_tables and not (self._lost or context.primary)
         if store is not None and not has_log and (renames or not self._disk):
             self._replaces = [*self._replaces, *filter(None, [self._disk])][-FORMER_NAMES:]
+            self._first_name = self._first_name or self._disk
             self._disk = token_hex(8)
             try:
                 self._save_known_disks()
@@ -190,6 +193,7 @@ class DiskHandshake:
         if self._store is not None:
             own = {"disk": self._disk, "lost": self._lost, "replaces": self._replaces}
             more = {"known": self._known, **({"history": self._history} if self._history else {})}
+            more |= {"first_name": self._first_name} if self._first_name else {}
             caught_up = {"caught_up": True} if self._has_caught_up else {}
             self._store.set_note(NOTE, json.dumps(own | more | caught_up | self.rebuilds.note()))
 
