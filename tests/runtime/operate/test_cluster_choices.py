@@ -39,6 +39,7 @@ def with_drop(rule):
     reading = (
         f"    drops = table(name=str)\n    dropped = Wire.drop(_, name)\n    {rule}\ncluster ="
     )
+    reading = '    assume("apart", Wire.claim, Wire.drop)\n' + reading
     text = LOGGED.replace("class Desk(Wire):\n", wire).replace("class Registry", sending)
     return text.replace("cluster =", reading)
 
