@@ -9,6 +9,7 @@ import os
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import filterfalse
 from pathlib import Path
 
 from bloomish.analysis.compile_target_services import target_for_cluster
@@ -24,7 +25,7 @@ from bloomish.analysis.load_with_coordination import (
     require_no_gap,
     take_planner_report,
 )
-from bloomish.analysis.plan_gaps import IS_LAUNCHED, added_gaps, plan_gaps
+from bloomish.analysis.plan_gaps import IS_LAUNCHED, added_gaps, is_question, plan_gaps
 from bloomish.analysis.precomputed_plan import SPEC
 from bloomish.analysis.result_cache import cached_message, plan_cache_file
 from bloomish.ir.errors import BloomishError
@@ -101,6 +102,8 @@ async def require_plan_or_cluster(
         record = recorded_plan(store) if target.spec.coordinate else None
         if record and record.source != source_digest(target.as_written()):
             known = (*plan_gaps(record.warnings), *(recorded_gaps(store) or ()))
+            if record.has_own_rules or record.kept != record.kept.names:
+                gaps = [*filterfalse(is_question, gaps)]  # old data has answered them
             require_complete_plan(target, "an edit", added_gaps(known, gaps))
         return
     if IS_LAUNCHED in os.environ:
