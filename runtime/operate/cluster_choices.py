@@ -115,8 +115,10 @@ def with_mode_of_backup(file: ClusterFile, backup: Path) -> ClusterFile:
     """Return a file with the mode of the nodes that have written a backup or a store."""
     if not (new := with_mode(file)).has_default_mode or not backup.is_file():
         return new
-    found = mode_of_stores([backup]) if _is_store(backup) else _mode_of_archive(backup)
-    return file if found is False else new
+    with suppress(BloomishError):  # whoever opens the file next says what is wrong with it
+        found = mode_of_stores([backup]) if _is_store(backup) else _mode_of_archive(backup)
+        return file if found is False else new
+    return new
 
 
 def _is_store(backup: Path) -> bool:

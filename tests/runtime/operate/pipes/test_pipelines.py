@@ -152,7 +152,10 @@ def test_a_source_waits_for_a_queue_unless_the_queue_waits_for_it(tmp_path):
         "timer(here, i, t + 1) <~ given(i, _, t); timer(here, i, t + 1) <~ timer(_, i, t); "
         "last(i, t) <+- timer(_, i, t)"
     )
-    with single(tmp_path, more) as pipeline:
+    program = PROGRAM.format(more=more).replace(
+        "node=Node)", 'node=Node).without_proof("the rehearsal ends the input, but not this timer")'
+    )
+    with Pipeline(tmp_path, program, ["node-0"]) as pipeline:
         for first in (0, QUEUED + 1):
             pipeline.append("given.jsonl", (f"[{first + n}, 1, 0]" for n in range(QUEUED + 1)))
             assert "queue" not in pipeline.run(*GIVEN)
