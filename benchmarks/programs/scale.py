@@ -29,7 +29,7 @@ class Accounts(Service):
     statement.answer(n) <= statement(a) & balance(a, n)
 
 
-class WithStock(Accounts):
+class WithStock(Accounts, offline=True):
     stock = counter(escrow=True)
     sold_out = invariant(amount=int)
     buy = operation(amount=int)

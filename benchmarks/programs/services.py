@@ -43,7 +43,7 @@ def feed(ordered: bool) -> Any:
     return Cluster(feed=Feed * 3)
 
 
-class Archive(Service):
+class Archive(Service, offline=True):
     """A feed that one call can fill with many posts."""
 
     users = table(name=str)
@@ -69,7 +69,7 @@ class Archive(Service):
     )
 
 
-class Hits(Service):
+class Hits(Service, offline=True):
     """Its tables stay the same size, and it soon forgets its ids."""
 
     remember(hours=2 / 3600)
