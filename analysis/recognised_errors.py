@@ -33,7 +33,8 @@ def errors_of_role(target: Target, role: TargetRole) -> list[Diagnostic]:
 def _of_service(source: ir.Program, role: TargetRole) -> Iterator[Diagnostic]:
     service = Written(source)
     yield from impure_warnings(source, role.externals, source.rules)
-    yield from not_free_errors(service, {*Written(role.program).service.free})
+    assert role.program.service is not None
+    yield from not_free_errors(service, {*role.program.service.free})
     for operation in service.operations.values():
         yield from unstable_key_warnings(service, operation)
 

@@ -48,22 +48,12 @@ class SharedTable(NamedTuple):
     """The wire names of the durable channels whose messages a merge can replace."""
 
 
-def shared_tables(
-    program: ir.Program,
-    rosters: Set[str],
-    programs: Sequence[ir.Program],
-    is_replicated: bool = False,
-) -> tuple[SharedTable, ...]:
-    """Return the shared tables of a role.
+class RoleRules:
+    """The rules of one role.
 
     `rosters` names the roles whose rosters list exactly its nodes.  `programs` are those of the
     other roles.
     """
-    return RoleRules(program, rosters, programs).shared(is_replicated)
-
-
-class RoleRules:
-    """The rules of one role."""
 
     def __init__(
         self, program: ir.Program, rosters: Set[str], programs: Sequence[ir.Program]

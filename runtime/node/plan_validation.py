@@ -102,7 +102,7 @@ async def require_plan_or_cluster(
         record = recorded_plan(store) if target.spec.coordinate else None
         if record and record.source != source_digest(target.as_written()):
             known = (*plan_gaps(record.warnings), *(recorded_gaps(store) or ()))
-            if record.has_own_rules or record.kept != record.kept.names:
+            if record.has_own_rules or not record.kept.has_only_names:
                 gaps = [*filterfalse(is_question, gaps)]  # old data has answered them
             require_complete_plan(target, "an edit", added_gaps(known, gaps))
         return

@@ -10,7 +10,7 @@ import pytest
 import bloomish
 from bloomish.checks.local_queues import local_queues
 from bloomish.checks.own_entries import own_entries
-from bloomish.checks.shared_tables import LOGGED, RoleRules, shared_tables
+from bloomish.checks.shared_tables import LOGGED, RoleRules
 from bloomish.cli.main import run
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
@@ -58,7 +58,9 @@ def program_of(rules, is_fifo=False):
 
 
 def judged(rules, is_fifo=False):
-    return {one.name: one for one in shared_tables(program_of(rules, is_fifo), {"node"}, ())}
+    return {
+        one.name: one for one in RoleRules(program_of(rules, is_fifo), {"node"}, ()).shared(False)
+    }
 
 
 @pytest.mark.parametrize(
@@ -138,7 +140,7 @@ def test_the_likes_of_the_readme_can_be_merged_under_the_plan_and_check_says_so(
     file = tmp_path / "names.py"
     file.write_text(re.search(r"```python\n(# names.py.*?)```", readme, re.DOTALL)[1])
     program = load_cluster(TargetSpec(str(file), coordinate=True)).members[0].program
-    found = {one.name: one.obstacle for one in shared_tables(program, {"replica"}, ())}
+    found = {one.name: one.obstacle for one in RoleRules(program, {"replica"}, ()).shared(False)}
     assert found == {"likes": "", "owners": LOGGED}
     run(["check", str(file)])
     assert "\na new or empty node fetches likes\n" in capsys.readouterr().out
@@ -240,7 +242,7 @@ def test_a_queue_is_no_obstacle_if_each_message_takes_one_tick(tmp_path, more, i
     file.write_text(CLUSTER.format("\n    ".join([*COUNTER, *more])))
     program = load_cluster(TargetSpec(str(file), coordinate=True)).members[0].program
     assert local_queues(program)
-    (kept,) = shared_tables(program, {"node"}, ())
+    (kept,) = RoleRules(program, {"node"}, ()).shared(False)
     assert kept.obstacle == ("" if is_merged else "a protocol writes it")
     assert bool(kept.mirror) == is_merged
 

@@ -57,6 +57,11 @@ class StoredPlan:
         """The choices that ask for no mechanism, and only say what each is called."""
         return StoredPlan(paths=self.paths, places=self.places, is_numbered=self.is_numbered)
 
+    @property
+    def has_only_names(self) -> bool:
+        """Whether the choices ask for no mechanism."""
+        return self == self.names
+
     def as_data(self) -> dict[str, Any]:
         """Return the choices as JSON data, without those that are empty."""
         values = ((one.name, getattr(self, one.name)) for one in fields(self))

@@ -51,7 +51,9 @@ class CatchUpDriver:
         self._is_cut_off = False
         """Whether the node exchanges no rows, until an operator accepts the loss of its disk."""
         self._reconnects_until = 0.0
-        self._gone = [entry.table for entry in self.sharing.own_entries if not entry.may_return]
+        self._unrecoverable = [
+            entry.table for entry in self.sharing.own_entries if not entry.may_return
+        ]
         """The tables after whose loss only an operator can let the node go on."""
         exchange.is_reachable = self._is_reachable
         if greetings is not None:
@@ -67,7 +69,7 @@ class CatchUpDriver:
         """Take the node's first tick, whose standing rows the peers fetch, and begin the rounds."""
         self._exchange.unechoed = frozenset(self._transport.context.fetched)
         self._loop.tick_now()
-        if self.sharing.tables or self._gone:
+        if self.sharing.tables or self._unrecoverable:
             self._begin_rounds()
             self._has_started = True
             self._step()
@@ -116,8 +118,8 @@ class CatchUpDriver:
         if not self._exchange.has_lost_disk():
             return what
         way_out = f"start {peers}"
-        if self._gone:
-            tables = ", ".join(f"`{table}`" for table in self._gone)
+        if self._unrecoverable:
+            tables = ", ".join(f"`{table}`" for table in self._unrecoverable)
             what = f"this node holds its inputs: it counts on from {tables}, which its disk had"
             way_out = "start it with its own data folder"
         elif tables := ", ".join(f"`{entry.table}`" for entry in self.sharing.own_entries):
@@ -157,7 +159,9 @@ class CatchUpDriver:
         if was_cut_off and not self._is_cut_off:  # only now can the node catch up
             self._reconnects_until = now + HOLD
             self._begin_rounds()
-        waits = self._exchange.waits_for(now) or (self._gone and self._exchange.has_lost_disk())
+        waits = self._exchange.waits_for(now) or (
+            self._unrecoverable and self._exchange.has_lost_disk()
+        )
         was_holding, self._is_holding = self._is_holding, bool(waits)
         if was_holding:  # a held request may have timed out, or may go on
             self._transport.context.clients.congestion_changed()

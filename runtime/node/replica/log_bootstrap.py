@@ -204,8 +204,8 @@ class LogBootstrap:
         asked = [*self._others, *(self._neighbours if self._is_first else self._first_log)]
         asked = [node for node in asked if role_name(node) not in self._ignored_roles]
         while True:
-            for origin in (await self._origins_of(asked)).values():
-                return origin.identity
+            if origins := await self._origins_of(asked):
+                return next(iter(origins.values())).identity
             if self._is_first:
                 return None
             await asyncio.sleep(RETRY)

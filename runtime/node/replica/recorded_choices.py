@@ -166,4 +166,4 @@ def load_if_choices_differ(spec: TargetSpec, kept: StoredPlan) -> Target | None:
             kept = replace(
                 kept, commands=kept.commands.difference(*map(commit_texts, fresh.values()))
             )
-    return None if spec.mechanism or kept == kept.names else load_with_stored_plan(spec, kept)
+    return None if spec.mechanism or kept.has_only_names else load_with_stored_plan(spec, kept)

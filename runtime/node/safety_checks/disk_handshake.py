@@ -18,9 +18,9 @@ client accepts its loss by itself.  A node with *own entries*, as in a counter, 
 within its role until it has caught up: a message of another role may raise an entry like an input.
 
 A node that is guarded, or has own entries or rosters to compare, greets all peers when it starts:
-they may never send it a row.  With an empty disk, it does so before its first tick, but does not
-wait for peers that are down.  A replicated node greets all peers, too, so that they learn of its
-new primary.
+they may never send it a row.  With an empty disk or own entries, it does so before its first tick,
+but does not wait for peers that are down.  A replicated node greets all peers, too, so that they
+learn of its new primary.
 
 A restore or a migration gives all disks a new *history*.  Disks of different histories exchange no
 rows.  `group/rebuilt_peers.py` has the part of a handshake that is about rebuilt groups.

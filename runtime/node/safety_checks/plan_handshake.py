@@ -103,7 +103,7 @@ class NodeChoices:
         closed = carried - read_channels(program) if is_receiver else frozenset[str]()
         kept = replace(version.kept, unvoted=frozenset())
         # All roles have the same names, so the record of any of them serves an empty disk.
-        is_kept = version.has_own_rules or version.kept != version.kept.names
+        is_kept = version.has_own_rules or not version.kept.has_only_names
         direct = frozenset(sent - carried)
         seals = version.seals * plan.has_seal
         locks = lock_editions(program)

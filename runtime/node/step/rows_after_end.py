@@ -4,15 +4,19 @@ A seal refuses what a late row would send, and not that row itself.  So each rul
 and the seal is also run backwards: if its head is refused, so are the rows of its body.
 """
 
+from collections.abc import Collection
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.memoization import once_per_program
 from bloomish.ir.rule_origins import SEAL
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import aggregate_kinds
 
 PATH = "after_end__"
+Step = tuple[ir.Rule, int, ir.Atom]
+"""A rule, and one of its positive atoms with its place in the body."""
 
 
 def add_rules_for_rows_after_end(program: ir.Program, planned: ir.Program) -> ir.Program:
@@ -52,37 +56,39 @@ def _backward_rules(program: ir.Program) -> tuple[ir.Rule, ...]:
             refusals[rule.head] = f"{path}.refused"
     if not refusals:
         return ()
-    steps = [rule for rule in program.rules if rule.op == "<=" and not aggregate_kinds(rule)]
+    steps = [
+        (rule, place, atom)
+        for rule in program.rules
+        if rule.op == "<=" and not aggregate_kinds(rule)
+        for place, atom in enumerate(rule.body)
+        if is_positive(atom)
+    ]
     fed = _fed_by_inputs(program, steps)
-    found: list[ir.Rule] = []
-    for head in (heads := [*refusals]):
-        for rule in (rule for rule in steps if rule.head == head):
-            for place, atom in enumerate(rule.body):
-                if is_positive(atom) and atom.collection in fed:
-                    backward = _backward_rule(
-                        rule, place, atom, refusals.get(head, f"{PATH}.{head}")
-                    )
-                    found.append(replace(backward, name=f"{PATH}.{len(found)}"))
-                    heads += [atom.collection] * (atom.collection not in heads)
-    return tuple(found)
+    steps = [step for step in steps if step[2].collection in fed]
+    leading = reachable_from(
+        refusals, lambda name: [atom.collection for rule, _, atom in steps if rule.head == name]
+    )
+    backward = (
+        _backward_rule(rule, place, atom, refusals.get(rule.head, f"{PATH}.{rule.head}"))
+        for rule, place, atom in steps
+        if rule.head in leading
+    )
+    return tuple(replace(rule, name=f"{PATH}.{number}") for number, rule in enumerate(backward))
 
 
-def _fed_by_inputs(program: ir.Program, steps: list[ir.Rule]) -> set[str]:
+def _fed_by_inputs(program: ir.Program, steps: list[Step]) -> Collection[str]:
     """Return the collections of plain rows that an inserted row can reach within its tick."""
     plain = {
         one.name: one.kind
         for one in program.collections
         if not any(isinstance(column.type, ir.Lattice) for column in one.columns)
     }
-    fed = {name for name, kind in plain.items() if kind == "input"}
-    while more := {
-        rule.head
-        for rule in steps
-        if rule.head in plain.keys() - fed
-        if any(is_positive(atom) and atom.collection in fed for atom in rule.body)
-    }:
-        fed |= more
-    return fed
+    return reachable_from(
+        (name for name, kind in plain.items() if kind == "input"),
+        lambda name: [
+            rule.head for rule, _, atom in steps if atom.collection == name and rule.head in plain
+        ],
+    )
 
 
 def _backward_rule(rule: ir.Rule, place: int, atom: ir.Atom, refused: str) -> ir.Rule:
