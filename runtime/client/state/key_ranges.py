@@ -39,12 +39,6 @@ class KeyRange(NamedTuple):
         ]
         return cls(max(starts, key=order_key, default=None), min(ends, key=order_key, default=None))
 
-    def contains_key(self, key: Any) -> bool:
-        """Return whether a key is one of these."""
-        return (self.start is None or order_key(self.start) <= order_key(key)) and (
-            self.end is None or order_key(key) < order_key(self.end)
-        )
-
 
 def _next_key(key: Any) -> Any:
     """Return the `start` of a range that has all keys greater than `key`, and no others."""

@@ -5,7 +5,6 @@ from math import inf
 from typing import Any, Protocol
 
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.client.output_watch import Change, Watch
 from bloomish.runtime.evaluate.evaluator import Row
 
 LONGEST = 1e10
@@ -34,12 +33,6 @@ class QueryableNode(Protocol):
         read_only: bool = False,
     ) -> Any:
         """Insert a row into an input, and return the row that answers it."""
-
-    def changes(self, collection: str) -> Watch[Change]:
-        """Watch the changes of an output."""
-
-    async def contents(self, collection: str) -> list[Row]:
-        """Return all rows of a collection."""
 
     def _request(self, verb: str, *arguments: object) -> Awaitable[Any]:
         """Send a request at once, and return its future result."""

@@ -8,7 +8,6 @@ with no other column.  Long work is done in steps, because the node may share th
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
-from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from heapq import merge
 from itertools import chain, islice
@@ -16,7 +15,7 @@ from operator import itemgetter
 from typing import Any
 
 from bloomish.ir.value_order import order_key
-from bloomish.runtime.client.errors import ChangesMissed, NodeUnavailable, RequestFailed
+from bloomish.runtime.client.errors import ChangesMissed, NodeUnavailable
 from bloomish.runtime.client.state.key_ranges import KeyRange
 from bloomish.runtime.client.state.node_interface import QueryableNode
 from bloomish.runtime.evaluate.evaluator import Row
@@ -30,14 +29,8 @@ COPIED = 10_000
 many."""
 RETRY = 0.2
 """Seconds between two attempts of a watch to reach a node."""
-WITH_RANGES = frozenset({"map.size", "latest.size", "lock.attempt"})
-"""Collections that exist only in the releases whose nodes can filter rows."""
 
 Changes = AsyncGenerator[Sequence[Row]]
-
-
-class _EarlierRelease(Exception):
-    """The node cannot filter rows."""
 
 
 @dataclass(frozen=True)
@@ -53,12 +46,7 @@ class ObjectView:
 
     async def rows(self, limit: int | None = None) -> AsyncGenerator[list[Row]]:
         """Yield up to `limit` rows as of one moment, sorted by key, in chunks."""
-        try:
-            rows = await self._read(limit, follow=False, latest=True)
-        except _EarlierRelease:
-            rows = [
-                row[1:] for row in await self.node.contents(self.view) if self._contains_row(row)
-            ]
+        rows = await self._read(limit, follow=False, latest=True)
         async for batch in _rows_in_key_order(rows, limit):
             yield batch
 
@@ -73,23 +61,7 @@ class ObjectView:
             latest = True  # the new connection may lead to another replica
 
     async def _request(self, verb: str, *arguments: object) -> list[Row]:
-        return await self._await_supported_request(
-            self.node._rows(verb, self.view, self.name, *self.keys, *arguments)
-        )
-
-    async def _await_supported_request[Result](self, answer: Awaitable[Result]) -> Result:
-        """Await an answer.  Raise `_EarlierRelease` if it fails because the node is too old."""
-        try:
-            return await answer
-        except NodeUnavailable:
-            raise
-        except RequestFailed:
-            if WITH_RANGES.isdisjoint(self.node.collections):
-                raise _EarlierRelease from None
-            raise
-
-    def _contains_row(self, row: Row) -> bool:
-        return row[0] == self.name and self.keys.contains_key(row[1])
+        return await self.node._rows(verb, self.view, self.name, *self.keys, *arguments)
 
     def request_cursor(self) -> Awaitable[Any]:
         """Ask the node for a cursor at its current state, before it handles any later request."""
@@ -102,31 +74,11 @@ class ObjectView:
         call.
 
         Changes that arrive together are yielded as one list.
-        """
-        with suppress(_EarlierRelease):
-            async with aclosing(
-                self._filtered_changes(begun and await self._await_supported_request(begun))
-            ) as found:
-                async for rows in found:
-                    yield rows
-        watch = self.node.changes(self.view)
-        try:
-            async for first in watch:
-                latest = {
-                    change.row[1]: change.row[1 : None if change.added else 2]
-                    for change in (first, *watch.ready())
-                    if self._contains_row(change.row) and not (begun and change.first)
-                }
-                yield [*latest.values()]
-        finally:
-            await watch.close()
-
-    async def _filtered_changes(self, since: object) -> Changes:
-        """Yield the changes `since` a cursor; without one, the current rows come first.
 
         A restarted node, or another replica, does not know what has changed since the cursor.  Then
         the rows are read again, and compared with a local copy.
         """
+        since = begun and await begun
         rows = await self._retry_until_answered(self._read, COPIED if since else None, True, False)
         cursor, is_complete = rows.pop()
         copy: dict[Any, Row] | None = {} if is_complete else None

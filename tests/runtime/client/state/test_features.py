@@ -6,14 +6,12 @@ import random
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from bloomish import ChangesMissed, LeaseLost, RequestFailed, TimedOut, connect, join
 from bloomish.runtime.client.state import object_row_reader
-from bloomish.runtime.client.state.map import Map
 from bloomish.runtime.node.clients import range_requests, sorted_row_list
 from tests.runtime.node.replicas import free_port
 from tests.runtime.node.support import async_test
@@ -241,24 +239,3 @@ def test_bad_arguments_are_refused(state: Any) -> None:
         with pytest.raises(RequestFailed, match="help: |has no ranges"):
             call()
     assert not flags.items() and mails.counts() == (0, 0, 0)
-
-
-@async_test
-async def test_a_node_of_an_earlier_release_is_known_by_its_collections() -> None:
-    class Old:
-        collections: dict[str, None] = {"map.item": None}
-
-        async def ask(self, *values: object, **options: object) -> Any:
-            return SimpleNamespace(items=())
-
-        async def _rows(self, *arguments: object) -> Any:
-            raise RequestFailed("in any words")
-
-        async def contents(self, collection: str) -> Any:
-            return [("flags", "a", 1), ("flags", "b", 2), ("other", "a", 3)]
-
-    node: Any = Old()
-    assert await Map(node, "flags").items(prefix="a") == {"a": 1}
-    node.collections = {"map.item": None, "map.size": None}
-    with pytest.raises(RequestFailed, match="in any words"):
-        await Map(node, "flags").items()
