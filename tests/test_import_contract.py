@@ -47,6 +47,15 @@ ROOMS = (
 PROGRAMS = ("programs", "programs.serving", "analysis.coordination.templates")
 """Rooms of programs, which import only the language."""
 
+SERVED_ROOMS = {
+    "function_paths": "ir",
+    "lock_files": "analysis",
+    "plan_choices": "analysis",
+    "format_2": "runtime.store",
+    "format_2_migration": "runtime.store",
+}
+"""A file of `earlier_releases` is in the room that it serves.  The others serve the node."""
+
 MEASUREMENTS = "programs.book measurements"
 """The room of the files `measure.py` of the book, which run programs in the simulator."""
 
@@ -91,9 +100,8 @@ def room_of(module: str) -> str:
     if module == "bloomish.__main__":
         return "cli"
     name = module.removeprefix("bloomish").removeprefix(".")
-    if name.startswith("runtime.earlier_releases"):  # each file is in the room that it serves
-        is_for_store = name.endswith((".format_2", ".format_2_migration"))
-        return "runtime.store" if is_for_store else "runtime.node"
+    if name.startswith("earlier_releases"):
+        return SERVED_ROOMS.get(name.partition(".")[2], "runtime.node")
     rooms = (room for room in (*ROOMS, "programs") if f"{name}.".startswith(f"{room}."))
     return max(rooms, key=len, default="")
 

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.earlier_releases.lock_files import may_have_outdated_class
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.plan_file_format import SERVICES, plan_file_text, read_section, save_entry
+from bloomish.earlier_releases.lock_files import may_have_outdated_class
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service_structure import Written
 from bloomish.ir.text import collection_text, rule_text, value_text

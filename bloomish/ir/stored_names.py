@@ -5,6 +5,8 @@ These names are part of the stored format, so they stay when the code moves.
 
 from typing import Any
 
+from bloomish.earlier_releases.function_paths import MOVED_FUNCTIONS
+
 _PROGRAMS = "bloomish.programs"
 _MODULES = {
     f"{_PROGRAMS}.{name}": f"{_PROGRAMS}.protocols.{name}"
@@ -12,25 +14,6 @@ _MODULES = {
 }
 """For the stored name of a module: where the module is.  New stores use these names, too."""
 _STORED_MODULES = {present: stored for stored, present in _MODULES.items()}
-_FUNCTIONS = {
-    f"{_PROGRAMS}.{stored}": f"{_PROGRAMS}.{module}"
-    for module, paths in {
-        "log.functions": (
-            "log.membership:majority log.membership:step membership:majority membership:step "
-            "log.ordering:node_of log.ordering:oldest_kept ordering:node_of "
-            "log.paxos:above log.paxos:after log.paxos:gaps "
-            "multipaxos:above multipaxos:after multipaxos:gaps"
-        ),
-        "log.rounds": "turns:batched",
-        "serving.functions": (
-            "serving.groups.commits:too_large_to_carry serving.pending:fitting "
-            "serving.requests:weight serving.scheduling:key_of"
-        ),
-        "serving.partitions.keys": "serving.groups.keys:group_of_key",
-    }.items()
-    for stored in paths.split()
-} | {"bloomish.readers.sql.scalar:sql_value": "bloomish.readers.sql.scalar_evaluation"}
-"""For the stored path of a function that has moved: the module that has it now."""
 
 
 def stored_path(definition: Any) -> str:
@@ -42,4 +25,4 @@ def stored_path(definition: Any) -> str:
 def present_path(stored: str) -> tuple[str, str]:
     """Return the module to import for a stored path, and the name in that module."""
     module, _, name = stored.partition(":")
-    return _FUNCTIONS.get(stored) or _MODULES.get(module, module), name
+    return MOVED_FUNCTIONS.get(stored) or _MODULES.get(module, module), name

@@ -25,6 +25,7 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, cast
 
 from bloomish import ir
+from bloomish.earlier_releases.copied_tables import copied_own_tables, lost_rows_warning
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.inserted_waits import ORDER, inserted_paths
 from bloomish.ir.kept_state import is_stored
@@ -39,7 +40,6 @@ from bloomish.programs.log.interface import (
     RUNS,
     SUGGESTED,
 )
-from bloomish.runtime.earlier_releases.copied_tables import copied_own_tables, lost_rows_warning
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator, why_engine_is_unused
 from bloomish.runtime.evaluate.garbage_collection import collect_regularly

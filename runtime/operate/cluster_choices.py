@@ -22,18 +22,18 @@ from bloomish.analysis.coordination.plan.mechanism_names import names_of
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.load_with_coordination import CannotBeCoordinated, load_target
 from bloomish.analysis.precomputed_plan import SPEC
-from bloomish.ir.errors import BloomishError
-from bloomish.ir.pipe_collection_names import PIPES
-from bloomish.readers.text_decoding import file_lines
-from bloomish.runtime.client.client import RequestFailed
-from bloomish.runtime.earlier_releases.export_plans import (
+from bloomish.earlier_releases.export_plans import (
     JOINED,
     earlier_plans,
     has_several_components,
     is_planned_alone,
     with_split_messages,
 )
-from bloomish.runtime.earlier_releases.store_choices import NUMBERED
+from bloomish.earlier_releases.store_choices import NUMBERED
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.pipe_collection_names import PIPES
+from bloomish.readers.text_decoding import file_lines
+from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name

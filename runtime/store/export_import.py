@@ -18,6 +18,7 @@ from types import MappingProxyType
 from typing import Any
 
 from bloomish import ir
+from bloomish.earlier_releases.format_2 import read_format_2
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import decode_value, encode_value
 from bloomish.ir.migrations import FINISHED, declared_migrations
@@ -36,7 +37,6 @@ from bloomish.ir.service_structure import (
 )
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values, ValueTypeError
-from bloomish.runtime.earlier_releases.format_2 import read_format_2
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.store.migration_history import misreading_reasons

@@ -18,6 +18,7 @@ from typing import Any, cast
 from bloomish import ir
 from bloomish.analysis.services.offline_calls import unchosen_calls
 from bloomish.checks.partitioning import operations_with_rerouted_retries
+from bloomish.earlier_releases.format_2_migration import prepare_replacement
 from bloomish.ir.call_compatibility import call_incompatibilities, state_incompatibilities
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.ir.json import parse_stored_program, serialize_program
@@ -38,7 +39,6 @@ from bloomish.ir.service_structure import (
 )
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import LOCAL_ORDER
-from bloomish.runtime.earlier_releases.format_2_migration import prepare_replacement
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.row_selection import Comparison

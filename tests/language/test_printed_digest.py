@@ -10,8 +10,8 @@ from bloomish import coordinate
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordinate import coordinate_deployment
 from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
+from bloomish.earlier_releases.store_choices import NUMBERED
 from bloomish.notation.printer import deployment_text
-from bloomish.runtime.earlier_releases.store_choices import NUMBERED
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.targets.program_loading import load
 from tests.runtime.simulation.coordinated.programs import generated

@@ -6,8 +6,9 @@ import re
 import pytest
 
 from bloomish import Program, compile, ir, use
+from bloomish.earlier_releases.function_paths import MOVED_FUNCTIONS
 from bloomish.ir.json import serialize_program
-from bloomish.ir.stored_names import _FUNCTIONS, present_path
+from bloomish.ir.stored_names import present_path
 from bloomish.programs.protocols.failure_detector import FailureDetector
 from bloomish.programs.protocols.sharding import shard_of
 from bloomish.targets.python_reference_lookup import find_external
@@ -18,7 +19,7 @@ SHOWS_EXAMPLES = (
     "bloomish/cli/book/",
     "bloomish/cli/demo/",
     # Lists the functions of release 0.1.0 by the paths that they had then.
-    "runtime/earlier_releases/token_digests.py",
+    "bloomish/earlier_releases/token_digests.py",
 )
 
 
@@ -78,7 +79,7 @@ def test_programs_name_the_protocols_as_stores_do():
     assert shard_of._decl.path == "bloomish.programs.sharding:shard_of"
 
 
-@pytest.mark.parametrize("stored", [*_FUNCTIONS, "bloomish.programs.draws:agreed_draw"])
+@pytest.mark.parametrize("stored", [*MOVED_FUNCTIONS, "bloomish.programs.draws:agreed_draw"])
 def test_a_stored_path_leads_to_its_function(stored):
     function = find_external(ir.FunctionDecl("any", stored, (), ir.Plain("int")))
     assert function.__name__ == stored.partition(":")[2]

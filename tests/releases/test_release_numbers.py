@@ -1,4 +1,4 @@
-"""Only the folders `earlier_releases` know a release before the previous one."""
+"""Only the folder `bloomish/earlier_releases` knows a release before the previous one."""
 
 import re
 
@@ -15,19 +15,19 @@ def names_an_old_release(text):
     found = re.findall(
         r"(?i)\breleases?\s+(?:up\s+to\s+)?(0\.\d+)|(?<![\w.])(0\.\d+)\.0\b(?!\.\d)", text
     )
-    return bool(re.search(r"(?i)(earlier|older)[\s#]+release", text)) or any(
+    return bool(re.search(r"(?i)(earlier|older)[\s#]*release", text)) or any(
         numbers_of(one or other)[:2] < previous for one, other in found
     )
 
 
 def test_no_other_file_names_an_old_release():
-    paths = (path for path in sources() if "earlier_releases" not in path.parts)
+    paths = (path for path in sources() if path.parent != ROOT / "bloomish/earlier_releases")
     found = {
         str(path.relative_to(ROOT))
         for path in paths
         if names_an_old_release(path.read_text().replace(ON_THE_WIRE, ""))
     }
-    assert not found, "move that into a folder `earlier_releases`, or say what the data looks like"
+    assert not found, "move that into `bloomish/earlier_releases`, or say what the data looks like"
 
 
 def test_the_search_tells_a_release_from_other_numbers():

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any
 
-from bloomish.analysis.earlier_releases.plan_choices import RETIRED_CHOICES
+from bloomish.earlier_releases.plan_choices import RETIRED_CHOICES
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,8 +13,8 @@ from bloomish.analysis.load_with_coordination import (
     split_faults,
 )
 from bloomish.analysis.plan_gaps import plan_gaps
+from bloomish.earlier_releases.export_plans import earlier_plans
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.earlier_releases.export_plans import earlier_plans
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.storage_program import hosted_version
 from bloomish.runtime.node.replica.inserted_mechanisms import (

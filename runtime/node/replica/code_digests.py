@@ -18,9 +18,9 @@ from itertools import groupby
 from types import MappingProxyType
 from typing import Any
 
+from bloomish.earlier_releases.python_315_digests import with_is_lazy, without_lazy_names
 from bloomish.ir.python_source_lookup import globals_of, package_of, parse_definition
 from bloomish.ir.scalars import BY_CLASS
-from bloomish.runtime.earlier_releases.python_315_digests import with_is_lazy, without_lazy_names
 from bloomish.runtime.node.replica.global_definitions import (
     Global,
     definitions_of,

@@ -23,11 +23,11 @@ from bloomish.analysis.load_with_coordination import (
 )
 from bloomish.analysis.plan_gaps import plan_gaps
 from bloomish.analysis.services.offline_calls import has_kept_calls
+from bloomish.earlier_releases.seal_plans import with_stored_seals
+from bloomish.earlier_releases.unrecorded_plans import with_unrecorded_plan
+from bloomish.earlier_releases.window_plans import with_stored_windows
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.migrations import service_rules_digest
-from bloomish.runtime.earlier_releases.seal_plans import with_stored_seals
-from bloomish.runtime.earlier_releases.unrecorded_plans import with_unrecorded_plan
-from bloomish.runtime.earlier_releases.window_plans import with_stored_windows
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.storage_program import require_replicable, storage_program_for
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules

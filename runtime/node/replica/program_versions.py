@@ -18,6 +18,8 @@ from typing import Any, cast
 
 from bloomish import ir
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
+from bloomish.earlier_releases.format_2_replies import with_plain_replies
+from bloomish.earlier_releases.token_digests import OUR_FUNCTIONS, matches_legacy_digest
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program, serialize_program
 from bloomish.ir.memoization import once_per_key
@@ -25,8 +27,6 @@ from bloomish.ir.python_references import Externals
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
 from bloomish.programs.log.restoring import has_state
-from bloomish.runtime.earlier_releases.format_2_replies import with_plain_replies
-from bloomish.runtime.earlier_releases.token_digests import OUR_FUNCTIONS, matches_legacy_digest
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.node.replica.code_digests import (
     PREFIX,

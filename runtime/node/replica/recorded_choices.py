@@ -24,9 +24,9 @@ from bloomish.analysis.load_with_coordination import (
     load_target,
     load_with_stored_plan,
 )
+from bloomish.earlier_releases.store_choices import NUMBERED, has_numbered_paths, is_early
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program
-from bloomish.runtime.earlier_releases.store_choices import NUMBERED, has_numbered_paths, is_early
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.storage_program import program_of_node
 from bloomish.runtime.node.replica.code_digests import short_hash

@@ -29,11 +29,11 @@ from bloomish.analysis.load_with_coordination import (
     split_faults,
 )
 from bloomish.analysis.plan_gaps import OPEN_NEED, plan_gaps
+from bloomish.earlier_releases.format_2_logs import with_logs_of_format_2
 from bloomish.ir.expression_rewriting import transform_rule
 from bloomish.ir.kept_state import serial_queues
 from bloomish.ir.rule_origins import SEAL
 from bloomish.ir.walk import atoms_of
-from bloomish.runtime.earlier_releases.format_2_logs import with_logs_of_format_2
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.inserted_mechanisms import (

@@ -19,10 +19,10 @@ from typing import Self
 
 from rich.filesize import decimal
 
+from bloomish.earlier_releases.copied_tables import lost_rows_warning
 from bloomish.ir.errors import HELP, Message, pluralize
 from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.client.dialer import declared_roles
-from bloomish.runtime.earlier_releases.copied_tables import lost_rows_warning
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import (

@@ -9,7 +9,8 @@ from typing import NamedTuple
 from bloomish.cli.main import ADVISING
 
 ROOT = Path(__file__).parents[3]
-FOLDERS = [f"runtime/{name}" for name in "node store network operate earlier_releases".split()]
+FOLDERS = [f"runtime/{name}" for name in "node store network operate".split()]
+FOLDERS += ["bloomish/earlier_releases"]
 LEFT_OUT = ("runtime/operate/edits", "runtime/operate/export", "runtime/operate/pipes")
 """These belong to `load`, `exec`, `export`, `source` and `sink`, which tend no broken cluster."""
 COMMANDS = (*ADVISING, "certificates", "upgrade-check", "operator-timeout")

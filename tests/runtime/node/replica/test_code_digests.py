@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
+from bloomish.earlier_releases.token_digests import OUR_FUNCTIONS, matches_legacy_digest
 from bloomish.programs.log.rounds import batched
-from bloomish.runtime.earlier_releases.token_digests import OUR_FUNCTIONS, matches_legacy_digest
 from bloomish.runtime.node.replica.code_digests import code_digest, known_digests
 from bloomish.targets.module_loading import run_file
 

@@ -7,9 +7,9 @@ from contextlib import closing
 from pathlib import Path
 
 from bloomish import ir
+from bloomish.earlier_releases.format_2 import read_format_2
 from bloomish.lattices.values import ValueTypeError
 from bloomish.operating_system import use_full_syncs
-from bloomish.runtime.earlier_releases.format_2 import read_format_2
 from bloomish.runtime.store.errors import store_error
 from bloomish.runtime.store.migrations import Tables
 from bloomish.runtime.store.schema_compatibility import UpgradeRefused

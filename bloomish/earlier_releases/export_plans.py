@@ -17,8 +17,8 @@ from bloomish.analysis.load_with_coordination import (
     load_target,
     load_with_steps,
 )
+from bloomish.earlier_releases.store_choices import NUMBERED
 from bloomish.ir.whole_channels import whole_channels
-from bloomish.runtime.earlier_releases.store_choices import NUMBERED
 from bloomish.runtime.node.replica.recorded_choices import with_stored_names
 from bloomish.runtime.store.upgrade import CHOICES, saved_note
 from bloomish.targets.program_loading import Target, load

@@ -1,14 +1,22 @@
-"""Reads the stores of earlier releases.
+"""Reads the stores, exports and plan files of earlier releases.  No other folder knows them.
 
-This code is frozen: it gets repairs, and no features.  `tests/releases` has the stores.
-`analysis/earlier_releases` recognises other old files.
+This code is frozen: it gets repairs, and no features.  `tests/releases` has the data.
 
-For `store/`:
+For `ir/`:
+
+- `function_paths.py`: where the functions are that old stores name.
+
+For `analysis/`:
+
+- `lock_files.py`: finds the services whose lock file of release 0.5.0 may be wrong.
+- `plan_choices.py`: the choices that only old plans have.
+
+For `runtime/store/`:
 
 - `format_2.py`: reads the rows of a store of format 2.
 - `format_2_migration.py`: prepares the replacement of such a store.
 
-For `node/`:
+For `runtime/node/`:
 
 - `format_2_logs.py`: finds the logs of such a store, which does not hold its program.
 - `format_2_replies.py`: the program with which a replica of that format begins.

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.load_with_coordination import load_with_stored_plan
-from bloomish.runtime.earlier_releases.store_choices import may_have_early_seal
+from bloomish.earlier_releases.store_choices import may_have_early_seal
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.inserted_mechanisms import (
     seal_wiring,

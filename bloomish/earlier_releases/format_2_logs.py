@@ -4,8 +4,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from bloomish.analysis.load_with_coordination import load_target
-from bloomish.runtime.earlier_releases.format_2 import read_format_2
-from bloomish.runtime.earlier_releases.store_choices import NUMBERED
+from bloomish.earlier_releases.format_2 import read_format_2
+from bloomish.earlier_releases.store_choices import NUMBERED
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.inserted_mechanisms import durable_modules, stored_mechanisms
 from bloomish.runtime.node.replica.program_versions import Version, program_version

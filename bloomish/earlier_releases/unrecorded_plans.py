@@ -12,11 +12,11 @@ from bloomish import ir
 from bloomish.analysis.load_with_coordination import load_with_steps
 from bloomish.analysis.precomputed_plan import SPEC
 from bloomish.checks.watermark_lookup import declared_watermarks
+from bloomish.earlier_releases.seal_plans import with_stored_seals
+from bloomish.earlier_releases.store_choices import NUMBERED, predates
 from bloomish.ir.pipe_collection_names import PIPES
 from bloomish.ir.rule_origins import ATOMIC_COMMIT, ORDER
 from bloomish.notation.printer_layout import INSERTED
-from bloomish.runtime.earlier_releases.seal_plans import with_stored_seals
-from bloomish.runtime.earlier_releases.store_choices import NUMBERED, predates
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.replica.inserted_mechanisms import (
