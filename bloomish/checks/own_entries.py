@@ -33,35 +33,49 @@ class OwnEntry(NamedTuple):
 
 def own_entries(role: RoleRules, shared: Sequence[SharedTable]) -> tuple[OwnEntry, ...]:
     """Return the tables with own entries.  `shared` has the shared tables of the role."""
-    search = _Search(role, {one.name: one.obstacle for one in shared})
     found: dict[str, OwnEntry] = {}
-    for target in search.targets():
-        for entry in search.entries_behind(target):
-            other = found.get(entry.table, entry)
-            found[entry.table] = min(entry, other)
+    for entry, _ in _Search(role, shared, ("", LOGGED)).entries():
+        if role.declared[entry.table].durable:
+            found[entry.table] = min(entry, found.get(entry.table, entry))
     return tuple(sorted(found.values()))
 
 
-class _Search:
-    """The flow of values through the rules of one role, also over its channels."""
+def counting_events(role: RoleRules, shared: Sequence[SharedTable]) -> frozenset[str]:
+    """Return the events at which a node counts on from a table, even from one that it can merge."""
+    found = _Search(role, shared, (LOGGED,)).entries()
+    return frozenset(event for _, events in found for event in events)
 
-    def __init__(self, role: RoleRules, obstacles: dict[str, str]) -> None:
+
+class _Search:
+    """The flow of values through the rules of one role, also over its channels.
+
+    It ends at the shared tables whose obstacle is among `restored`.
+    """
+
+    def __init__(
+        self, role: RoleRules, shared: Sequence[SharedTable], restored: Sequence[str]
+    ) -> None:
         self._role = role
-        self._obstacles = obstacles
-        self._restored = {name for name, why in obstacles.items() if why in ("", LOGGED)}
+        self._obstacles = {one.name: one.obstacle for one in shared}
+        self._restored = {one.name for one in shared if one.obstacle in restored}
         self._rules = defaultdict[str, list[ir.Rule]](list)
         for rule in role.rules:
             if rule.op != "<-":
                 self._rules[rule.head].append(rule)
 
-    def targets(self) -> Iterator[str]:
+    def entries(self) -> Iterator[tuple[OwnEntry, Set[str]]]:
+        """Yield each table from which a node counts on, with the events at which it does."""
+        for target in self._targets():
+            yield from self._entries_behind(target)
+
+    def _targets(self) -> Iterator[str]:
         """Yield the tables that are shared, and the growing ones that the role sends to itself."""
         for name, messages in self._role.written.items():
             is_gossip = self._role.only_grows(name) and any(self._rules[one] for one in messages)
             if self._obstacles.get(name) != LOGGED and not self._role.is_of_protocol(name):
                 yield from [name] * (name in self._obstacles or is_gossip)
 
-    def entries_behind(self, target: str) -> Iterator[OwnEntry]:
+    def _entries_behind(self, target: str) -> Iterator[tuple[OwnEntry, Set[str]]]:
         """Yield the tables from which a node computes its own values of another, or of the same."""
         role = self._role
         start = [(target, at) for at in range(len(role.declared[target].columns))]
@@ -77,15 +91,14 @@ class _Search:
             triggers = {role.declared[name] for name in role.triggers([rule])}
             if not (named or any(one.kind == "input" for one in triggers)):
                 continue
-            # A node can hold its inputs and the messages of other roles, but nothing else.
+            events = {one.name for one in triggers if not role.is_of_protocol(one.name)}
+            # A node can hold all events but the messages of its own role.
             is_held = not any(
-                one.kind == "periodic" or (one.kind == "channel" and self._rules[one.name])
-                for one in triggers
-                if not role.is_of_protocol(one.name)
+                role.declared[name].kind == "channel" and self._rules[name] for name in events
             )
             for table in self._stored_behind({*_computed_from(rule, values)}):
                 may_return = table == target and table in self._obstacles and role.only_grows(table)
-                yield OwnEntry(table, may_return and is_held, has_address)
+                yield OwnEntry(table, may_return and is_held, has_address), events
 
     def _sources(self, column: Column) -> list[Column]:
         """Return the columns from whose values the rules make those of a column."""
@@ -100,7 +113,7 @@ class _Search:
         ]
 
     def _stored_behind(self, names: Set[str]) -> Iterator[str]:
-        """Yield the durable tables behind some collections that an empty node cannot fill again."""
+        """Yield the tables behind some collections that an empty node cannot fill again."""
         role = self._role
 
         def standing(some: Set[str]) -> list[str]:
@@ -115,7 +128,7 @@ class _Search:
         views = {name for name in names if role.declared[name].kind == "scratch"}
         passed = (name for view in sorted(views) for name in read(view))
         for name in reachable_from([*standing(names), *passed], read):
-            if role.declared[name].durable and role.triggers(self._rules[name]):
+            if role.declared[name].kind == "table" and role.triggers(self._rules[name]):
                 yield name
 
 

@@ -217,7 +217,11 @@ class Node:
             generations.on_superseded = self.stop
             clients.verbs |= generations.request_handlers
         self._periodics = [
-            PeriodicTimer(collection.period, partial(loop.on_timer, collection.name))
+            PeriodicTimer(
+                collection.period,
+                partial(loop.on_timer, collection.name),
+                partial(self.catch_up.holds_timer, collection.name),
+            )
             for collection in program.collections
             if collection.kind == "periodic"
         ]

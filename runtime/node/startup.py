@@ -614,6 +614,7 @@ async def run_until_stopped(
         others,
         bool(sharing.own_entries),
         bool(sharing.tables or sharing.stranded or sharing.own_entries),
+        bool(sharing.counts_at),
     )
     if role.groups:
         loaded = ({ROLE: role.groups[group]}, newest)

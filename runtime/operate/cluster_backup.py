@@ -39,7 +39,7 @@ from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
     clients_of,
     fixed_rosters,
 )
-from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
+from bloomish.runtime.node.safety_checks.disk_handshake import NOTE, ORIGIN
 from bloomish.runtime.node.safety_checks.stored_rosters import roster_difference
 from bloomish.runtime.node.status.group_status import primary_by_node
 from bloomish.runtime.node.status.health import has_votes, lost_majority_fix
@@ -385,7 +385,8 @@ def _renew_identity(draft: Path, backup: Path, role: TargetRole, identity: str) 
     version = program_version(role.program, role.externals)
     with open_backup(draft, backup, version, as_written=True) as (node, store, program):
         notes = store.notes()
-        notes[NOTE] = json.dumps(json.loads(notes.get(NOTE, "{}")) | {"history": identity})
+        renewal = {"history": identity, ORIGIN: ""}  # all nodes go back together
+        notes[NOTE] = json.dumps(json.loads(notes.get(NOTE, "{}")) | renewal)
         tables = cast(Tables, store.lazy_rows())
         renewed = dict(tables)
         for log in log_prefixes(program):

@@ -109,6 +109,10 @@ class CatchUpDriver:
             self._schedule()
         return self._is_holding
 
+    def holds_timer(self, name: str) -> bool:
+        """Return whether a timer must wait, because it raises an entry as an input would."""
+        return name in self.sharing.counts_at and self.holds_inputs()
+
     def why_not_ready(self) -> str:
         """Return why the node holds its inputs, or ""."""
         if not self.holds_inputs():
@@ -124,6 +128,8 @@ class CatchUpDriver:
             way_out = "start it with its own data folder"
         elif tables := ", ".join(f"`{entry.table}`" for entry in self.sharing.own_entries):
             way_out += f", and wait until the rules have sent its own entry of {tables} back"
+        if self._greetings is not None and self._greetings.is_copy:
+            what += ". Its data folder is a copy, which may be out of date"
         fix = (
             f"{way_out}. If that is impossible, accept that new writes here may be lost "
             f"behind old ones: `bloomish members replace {self._transport.context.address} --empty`"

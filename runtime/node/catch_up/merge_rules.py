@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.checks.absorbed_channels import FETCHED
-from bloomish.checks.own_entries import OwnEntry, own_entries
+from bloomish.checks.own_entries import OwnEntry, counting_events, own_entries
 from bloomish.checks.shared_tables import LOGGED, RoleRules
 from bloomish.ir.memoization import once_per_key
 from bloomish.ir.text import type_text
@@ -44,6 +44,8 @@ class Sharing(NamedTuple):
     """See `SharedTable`."""
     rosters: Mapping[str, Sequence[str]] = {}
     own_entries: tuple[OwnEntry, ...] = ()
+    counts_at: frozenset[str] = frozenset()
+    """The events at which the node counts on from a table.  Such a timer waits as inputs do."""
 
 
 def sharing_of(
@@ -88,7 +90,9 @@ def _sharing(
             mirror = "" if obstacle else shared[table.name].mirror
             tables.append(ComparedTable(table.name, label, len(form), not obstacle, mirror, entry))
     kept = frozenset().union(*(one.kept for one in shared.values()))
-    return Sharing(tuple(peers) if tables else (), tuple(tables), stranded, kept, rosters, own)
+    compares_with = tuple(peers) if tables else ()
+    counts_at = counting_events(rules, [*shared.values()])
+    return Sharing(compares_with, tuple(tables), stranded, kept, rosters, own, counts_at)
 
 
 def add_merge_rules(program: ir.Program, sharing: Sharing) -> ir.Program:

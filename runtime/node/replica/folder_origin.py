@@ -1,4 +1,7 @@
-"""Tells a data folder from its copies, for `programs/serving/core/stored_bounds.py`.
+"""Tells a data folder from its copies.
+
+A copy may be out of date.  So it keeps no bound of `programs/serving/core/stored_bounds.py`, and
+`disk_handshake.py` lets no counter go on from it.
 
 An empty file lies beside the store. Its `ctime` is the *origin* of the folder. Only the kernel sets
 that time, so no copy keeps it. The store's own files would not do: each write changes their time.

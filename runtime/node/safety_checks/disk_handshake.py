@@ -11,6 +11,8 @@ given away before.  It cannot know that by itself, but its peers can:
 - An operator may accept the loss.  The node's handshakes then say which disks it *replaces*.
 - A node that shares tables renames its disk at each start, and replaces the earlier names.  A copy
   from before that start lacks the new name, so it counts as a lost disk.
+- A node that counts on from a table also notes the origin of its folder.  So it knows a *copy* of
+  any age without a peer.  It catches up as after a lost disk, but the copy may well be complete.
 
 A node with a queue, a commit or a window is *guarded*.  While its disk is lost, it exchanges no
 rows with peers and takes none from clients.  Any other node goes on, with a warning.  A
@@ -41,6 +43,7 @@ from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import GuardsStatus
 from bloomish.runtime.node.group.rebuilt_peers import RebuiltPeers, retired_disk_message
 from bloomish.runtime.node.replica.bootstrap_wait import BootstrapWait
+from bloomish.runtime.node.replica.folder_origin import folder_origin
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import Rosters
 from bloomish.runtime.node.safety_checks.stored_rosters import (
@@ -56,6 +59,8 @@ if TYPE_CHECKING:
 
 NOTE = "greetings"
 """The name under which a store keeps its own name, and those of the peers' disks."""
+ORIGIN = "origin"
+"""The field of that note which has the origin of the data folder: see `folder_origin.py`."""
 CHOICES = "choices"
 """The field of a WELCOME and of a handshake that has a node's plan: see `plan_handshake.py`."""
 WITHOUT_ROWS = "without_rows"
@@ -87,6 +92,8 @@ class SafetyRequirements(NamedTuple):
     has_own_entries: bool = False
     """See `checks/own_entries.py`."""
     shares_tables: bool = False
+    counts: bool = False
+    """Whether the node counts on from a table, even from one that it can merge."""
 
 
 def disk_loss_text(witnesses: Sequence[str], is_guarded: bool) -> str:
@@ -154,11 +161,17 @@ class DiskHandshake:
         self._history: str | None = kept.get("history") or (None if is_open else "")
         """The restore that this disk comes from, or "".  A new disk takes its first peer's."""
         renames = needs.shares_tables and not (self._lost or context.primary)
-        if store is not None and not has_log and (renames or not self._disk):
-            self._replaces = [*self._replaces, *filter(None, [self._disk])][-FORMER_NAMES:]
-            self._first_name = self._first_name or self._disk
-            self._disk = token_hex(8)
+        self._origin = self._complete_origin = kept.get(ORIGIN, "")
+        """The origins of this folder, and of the last one that is known to have lacked no row."""
+        if store is not None and not has_log and (renames or needs.counts or not self._disk):
+            if renames or not self._disk:
+                self._replaces = [*self._replaces, *filter(None, [self._disk])][-FORMER_NAMES:]
+                self._first_name = self._first_name or self._disk
+                self._disk = token_hex(8)
             try:
+                if needs.counts:
+                    self._origin = folder_origin(store.path)
+                    self._complete_origin = self._complete_origin or self._origin
                 self._save_known_disks()
             except StoreError as fault:
                 store.close()
@@ -194,6 +207,7 @@ class DiskHandshake:
             own = {"disk": self._disk, "lost": self._lost, "replaces": self._replaces}
             more = {"known": self._known, **({"history": self._history} if self._history else {})}
             more |= {"first_name": self._first_name} if self._first_name else {}
+            more |= {ORIGIN: self._complete_origin} if self._complete_origin else {}
             caught_up = {"caught_up": True} if self._has_caught_up else {}
             self._store.set_note(NOTE, json.dumps(own | more | caught_up | self.rebuilds.note()))
 
@@ -205,13 +219,19 @@ class DiskHandshake:
         return self._disk_loss_message() if self._is_guarded and self._lost else ""
 
     @property
+    def is_copy(self) -> bool:
+        """Whether the data folder is a copy, and has not caught up with all peers since."""
+        return bool(self._origin != self._complete_origin)
+
+    @property
     def lacks_own_rows(self) -> bool:
-        """Whether this node has lost its disk, and has not caught up with all peers since."""
-        return bool(self._lost) and not self._has_caught_up
+        """Whether the peers may have rows that this node wrote to another disk."""
+        return self.is_copy or (bool(self._lost) and not self._has_caught_up)
 
     def note_caught_up(self) -> None:
         """Note that the disk has the rows of all peers, so that no later start waits for them."""
         self._has_caught_up = True
+        self._complete_origin = self._origin
         self._save_after_handshake(self._context.address)
 
     def _disk_loss_message(self) -> str:
@@ -298,7 +318,7 @@ class DiskHandshake:
             return f"{peer} has lost its disk, so it gets no rows\n  help: {disk_loss_fix(peer)}"
         own = self._context.address
         if self._has_own_entries and self.lacks_own_rows and role_name(peer) != role_name(own):
-            return f"{own} has lost its disk, and has yet to catch up\n  help: {disk_loss_fix(own)}"
+            return f"{own} has another disk, and has yet to catch up\n  help: {disk_loss_fix(own)}"
         return self.refusal_reason
 
     def _save_after_handshake(self, peer: str) -> None:
@@ -425,8 +445,9 @@ class DiskHandshake:
             self.rebuilds.accept_gaps()
             self._save_known_disks()
         await self._shake_hands_with(self._peers)
-        if not self._lost:
+        if not (self._lost or self.is_copy):
             return is_rebuilt
+        self._complete_origin = self._origin
         self._replaces = [*dict.fromkeys((*self._replaces, *self._lost.values()))]
         self._lost = {}
         self._save_known_disks()

@@ -15,10 +15,13 @@ LOOK_SHARE = 0.05
 
 
 class PeriodicTimer:
-    """Calls `fire` with 1, 2, 3, ... every `period` seconds."""
+    """Calls `fire` with 1, 2, 3, ... every `period` seconds, except while it is held."""
 
-    def __init__(self, period: float, fire: Callable[[int], None]) -> None:
+    def __init__(
+        self, period: float, fire: Callable[[int], None], is_held: Callable[[], bool] = bool
+    ) -> None:
         self._period = period
+        self._is_held = is_held
         self._fire = fire
         self._number = 0
         self._due = 0.0
@@ -32,12 +35,13 @@ class PeriodicTimer:
 
     def _on_timer(self) -> None:
         loop = asyncio.get_running_loop()
-        self._number += 1
         self._due += self._period
         if self._due <= loop.time():
             self._due = loop.time() + self._period
         self._timer = loop.call_at(self._due, self._on_timer)
-        self._fire(self._number)
+        if not self._is_held():
+            self._number += 1
+            self._fire(self._number)
 
     def stop(self) -> None:
         """Stop the timer."""

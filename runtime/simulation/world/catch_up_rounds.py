@@ -122,6 +122,10 @@ class CatchUpRounds:
             self._held[node.name].append((collection, rows))
         return is_held
 
+    def holds_timer(self, node: SimulatedNode, timer: str) -> bool:
+        """Return whether a timer waits, because its node is catching up."""
+        return node.name in self._held and timer in node.sharing.counts_at
+
     def receive(self, node: SimulatedNode, sender: str, frame: bytes) -> None:
         """Hand a message of the exchange to a node."""
         node.core.catch_up.receive(sender, frame, self._world.now / SECOND)

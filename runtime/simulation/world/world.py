@@ -300,7 +300,8 @@ class World:
             self._idle.hold(period, self._fire_timer, node, incarnation, timer, number, period)
             return
         # As in a real process, a timer fires only once for all the periods of a pause.
-        if all(collection != timer for collection, _ in node.waiting_rows):
+        is_waiting = any(collection == timer for collection, _ in node.waiting_rows)
+        if not (is_waiting or self._catch_up.holds_timer(node, timer)):
             self._deliver(node, timer, [(number,)])
             number += 1
         self.at(self.now + period, self._fire_timer, node, incarnation, timer, number, period)

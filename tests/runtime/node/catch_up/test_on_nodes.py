@@ -149,6 +149,60 @@ def test_a_counter_loses_no_increment_with_an_empty_or_an_older_disk(site_of):  
         holds(site, "counts", [(A, 11_111), (B, 0), (C, 0)])
 
 
+def test_a_counter_on_a_copy_of_its_folder_waits_although_no_peer_runs(site_of):  # noqa: F811
+    with site_of(Site, GOSSIP) as site:
+        site.start(A, B, C)
+        insert(site, A, "bump", [(1,)])
+        holds(site, "counts", [(A, 1), (B, 0), (C, 0)])
+        shutil.copytree(site.folder(A), "older")  # while it runs, so no peer can tell
+        insert(site, A, "bump", [(10,)])
+        holds(site, "counts", [(A, 11), (B, 0), (C, 0)])
+        site.stop(A, B, C)
+        for _ in range(2):
+            site.restart(A, folder="older")
+            assert is_held(A)
+        site.status("Its data folder is a copy")
+        site.start(B, C)
+        insert(site, A, "bump", [(100,)])
+        holds(site, "counts", [(A, 111), (B, 0), (C, 0)])
+        site.wait_for_health()
+
+        site.stop(A, B, C)
+        site.start(A, folder="older")  # it has caught up, so it does not wait again
+        insert(site, A, "bump", [(1_000,)])
+        site.stop(A)
+        shutil.copytree("older", "moved")
+        site.start(A, folder="moved")
+        assert is_held(A)
+        site.run(f"members replace {A} --empty")
+        insert(site, A, "bump", [(10_000,)])
+        holds(site, "counts", [(A, 11_111), (B, 0), (C, 0)])
+
+
+def test_a_timer_that_counts_waits_as_an_input_does(site_of):  # noqa: F811
+    kind = GOSSIP.having(
+        "beat = periodic(0.02)\n    clock = periodic(0.02)\n"
+        "    beats = table(n=int)\n    ticks = table(n=int)\n"
+        "    beats <= beat\n    ticks <= clock\n"
+        "    counts(here, n + 1) <+ beat(_) & counts(here, n)"
+    )
+
+    def rows_of(table):
+        with site.connect(A) as node:
+            return node.contents(table)
+
+    with site_of(Site, kind) as site:
+        site.start(A, B, C)
+        until(lambda: rows_of("beats"))
+        site.stop(A, B, C)
+        shutil.copytree(site.folder(A), "older")
+        site.start(A, folder="older")
+        until(lambda: len(rows_of("ticks")) > 5)
+        assert not rows_of("beats")
+        site.start(B, C)
+        assert until(lambda: rows_of("beats"))[0] == (1,)
+
+
 def test_dropped_frames_are_fetched(site_of):  # noqa: F811
     with site_of(Site, replace(GOSSIP, settings="[limits]\nqueue_limit = 100")) as site:
         site.start(A, B)

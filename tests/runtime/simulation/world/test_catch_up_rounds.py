@@ -96,6 +96,17 @@ def test_it_holds_them_until_the_rules_bring_back_a_counter_that_cannot_be_merge
     assert counts_of(world) == [11, 11, 11]
 
 
+def test_it_also_holds_a_timer_that_counts(source_of):
+    more = (
+        "beat = periodic(1.0); beats = table(n=int); beats <= beat; "
+        "told(node, here, n + 10) <~ beat(_) & counts(here, n) & replicas(node)"
+    )
+    world = world_with(source_of(more=more), f"losedisk {A} 3.5-4; partition {A}|{B},{C} 4.2-6.5")
+    world.run(int(9.9 * SECOND))
+    assert counts_of(world) == [31 + 10 * len(world.rows(A, "beats"))] * 3
+    assert world.rows(A, "beats")
+
+
 def test_a_lost_message_still_shows_without_such_a_fault(source_of):
     world = world_with(source_of(is_durable=False), f"drop {A}>{B}#1; restart {B} 1-2")
     world.run(60 * SECOND)
