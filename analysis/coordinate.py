@@ -14,7 +14,7 @@ a durable channel, a wait for windows or rounds, a seal, a log or atomic commit.
 `decisions.py` says which.  Channels and queues go the other way: each gets all guarantees,
 unless a rule, a line or an exception drops one.  The plan's ledger lists these decisions.
 `audit/` then checks the plan against the guarantees.  All that is done for each component alone:
-see `plan/component_plans.py`.
+see `component_plans.py`.
 
 A plan is made a second time for four reasons, which show only in the finished plan:
 
@@ -36,11 +36,17 @@ from bloomish.analysis.audit.plan_audit import audit
 from bloomish.analysis.check_pipeline import Checkable, as_deployment
 from bloomish.analysis.check_result import Report
 from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
+from bloomish.analysis.coordination.attempt.plan_in_progress import (
+    AnalysedDeployment,
+    PlanAttempt,
+    PlanRequest,
+    analyse_deployment,
+)
 from bloomish.analysis.coordination.channels.lasting_tables import (
     about_marks_of_a_start,
     with_lasting_tables,
 )
-from bloomish.analysis.coordination.channels.subtracting_pass import subtract
+from bloomish.analysis.coordination.component_plans import joined_plans
 from bloomish.analysis.coordination.decisions import decide, listed_mechanisms
 from bloomish.analysis.coordination.editing.program_editing import (
     row_label,
@@ -49,31 +55,27 @@ from bloomish.analysis.coordination.editing.program_editing import (
 )
 from bloomish.analysis.coordination.editing.steps import steps_of
 from bloomish.analysis.coordination.facts.shared_analyses import sharing_analyses
-from bloomish.analysis.coordination.intent.whole_messages import messages_split_by
+from bloomish.analysis.coordination.joined_result import renumbered
 from bloomish.analysis.coordination.order.log_insertion import with_unproved_tables
-from bloomish.analysis.coordination.order.periodic_commands import with_bounded_periodic_commands
-from bloomish.analysis.coordination.order.volatile_commands import with_volatile_commands
-from bloomish.analysis.coordination.plan.component_plans import joined_plans
 from bloomish.analysis.coordination.plan.coordinated import Coordinated as Coordinated
 from bloomish.analysis.coordination.plan.coordination_plan import (
     CoordinationPlan,
     LogKind,
     Unproved,
 )
-from bloomish.analysis.coordination.plan.joined_result import renumbered
 from bloomish.analysis.coordination.plan.ledger import IN_MEMORY, ONCE_IN_MEMORY, subjects_with
 from bloomish.analysis.coordination.plan.mechanism_names import paths_for_several
-from bloomish.analysis.coordination.plan.plan_in_progress import (
-    AnalysedDeployment,
-    PlanAttempt,
-    PlanRequest,
-    analyse_deployment,
-)
 from bloomish.analysis.coordination.plan.replica_group_advice import with_groups
 from bloomish.analysis.coordination.plan.rule_locations import RuleLocations
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.coordination.plan_checks import check_plan
+from bloomish.analysis.coordination.questions.whole_messages import messages_split_by
 from bloomish.analysis.coordination.seal.seal_selection import ordered_reads
+from bloomish.analysis.coordination.subtraction.periodic_commands import (
+    with_bounded_periodic_commands,
+)
+from bloomish.analysis.coordination.subtraction.subtracting_pass import subtract
+from bloomish.analysis.coordination.subtraction.volatile_commands import with_volatile_commands
 from bloomish.analysis.coordination.waits.mechanism import Quiescence
 from bloomish.analysis.dependency_graph import DependencyGraph
 from bloomish.analysis.ghost_collections import without_ghosts

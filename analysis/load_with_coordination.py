@@ -112,7 +112,7 @@ def _apply_saved_plan(
     """Return a target with the coordination in its plan file, and the warnings about it."""
     # The analysis takes half a second to import, and most processes of nodes do not need it.
     from bloomish.analysis.check_pipeline import as_deployment
-    from bloomish.analysis.coordination.plan.plan_application import (
+    from bloomish.analysis.coordination.plan_application import (
         OtherResult,
         OtherSource,
         apply_plan,
@@ -139,7 +139,7 @@ def _apply_saved_plan(
 def _stored_plan_warnings(plain: Target, spec: TargetSpec, steps: Sequence[Step]) -> list[str]:
     """Return a warning for each message that a stored plan takes apart."""
     from bloomish.analysis.check_pipeline import as_deployment
-    from bloomish.analysis.coordination.plan.plan_application import faults_of_split_messages
+    from bloomish.analysis.coordination.plan_application import faults_of_split_messages
 
     messages = [] if spec.mechanism else faults_of_split_messages(as_deployment(plain), steps)
     return [SPLIT_FAULT + one for one in messages]
@@ -208,7 +208,7 @@ def plan_of_target(target: Target) -> SavedPlan:
 def _saved_plan(
     source: CompiledCluster, deployed: CompiledCluster, warnings: tuple[str, ...]
 ) -> SavedPlan:
-    from bloomish.analysis.coordination.plan.plan_application import choices_of
+    from bloomish.analysis.coordination.plan_application import choices_of
 
     before, after = (deployment_digest(one.deployment) for one in (source, deployed))
     steps = steps_of(deployed)
@@ -321,7 +321,7 @@ def load_with_steps(
 
     def replay() -> tuple[CompiledCluster, tuple[str, ...]]:
         from bloomish.analysis.check_pipeline import as_deployment
-        from bloomish.analysis.coordination.plan.plan_application import replay_steps
+        from bloomish.analysis.coordination.plan_application import replay_steps
 
         return replay_steps(as_deployment(plain), steps), ()
 

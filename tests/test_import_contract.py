@@ -56,6 +56,13 @@ SERVED_ROOMS = {
 }
 """A file of `earlier_releases` is in the room that it serves.  The others serve the node."""
 
+PLANNER = "bloomish.analysis.coordination."
+STAGES = (
+    *("templates", "plan", "editing", "facts", "intent", "attempt", "questions"),
+    *("channels", "seal", "order", "commit", "waits", "subtraction"),
+)
+"""The folders of the planner.  Each may import only itself and those before it."""
+
 MEASUREMENTS = "programs.book measurements"
 """The room of the files `measure.py` of the book, which run programs in the simulator."""
 
@@ -171,6 +178,22 @@ def wrong_imports(path: Path) -> Iterator[str]:
 def test_imports_go_downwards() -> None:
     wrong = [one for path in sources() for one in wrong_imports(path)]
     assert not wrong, "\n".join(wrong)
+
+
+def test_the_folders_of_the_planner_import_one_way() -> None:
+    def place(module: str) -> int:
+        folder = module.removeprefix(PLANNER).partition(".")[0]
+        return STAGES.index(folder) if folder in STAGES else len(STAGES)
+
+    folder = ROOT / "analysis/coordination"
+    assert {path.parent.name for path in folder.glob("*/__init__.py")} == {*STAGES}
+    assert not [
+        f"{path.relative_to(ROOT)}:{line}: {module}"
+        for path in folder.rglob("*.py")
+        for line, _, module in imports(path)
+        if module.startswith((PLANNER, "bloomish.analysis.coordinate"))
+        if place(module) > place(module_of(path))
+    ]
 
 
 def test_each_exception_is_needed() -> None:

@@ -10,16 +10,20 @@ Some conditions are known only from a proof, so a row may try its mechanism befo
 log finds its entries in that way, and a seal the size of its parts.  A wait is tried together with
 the rows after it, because the wait may rule out the log or the queue that another rule needs.
 
-`docs/reference/mechanisms.md` begins with the texts of this table.  To add a mechanism, add a row
-here and a line there.
+`docs/reference/mechanisms.md` describes the rows, in the same order.
 """
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
 
+from bloomish.analysis.coordination.attempt.mechanism import Mechanism
+from bloomish.analysis.coordination.attempt.plan_in_progress import (
+    AnalysedDeployment,
+    PlanAttempt,
+    PlanRequest,
+)
 from bloomish.analysis.coordination.channels.channel_rewrites import wants_rewrites, with_rewrites
-from bloomish.analysis.coordination.channels.deduplication_mechanism import OutputDeduplication
 from bloomish.analysis.coordination.channels.delivery_mechanism import Delivery
 from bloomish.analysis.coordination.channels.reliable_delivery import (
     points_needing_delivery,
@@ -28,17 +32,12 @@ from bloomish.analysis.coordination.channels.reliable_delivery import (
 from bloomish.analysis.coordination.channels.rewrite_mechanism import Rewrite
 from bloomish.analysis.coordination.commit import commit_selection as commits
 from bloomish.analysis.coordination.commit.mechanism import AtomicCommit
+from bloomish.analysis.coordination.order.deduplication_mechanism import OutputDeduplication
 from bloomish.analysis.coordination.order.mechanism import Consensus, Queue, SoftReads
 from bloomish.analysis.coordination.order.order_selection import points_needing_order, with_orders
 from bloomish.analysis.coordination.order.soft_state import (
     rules_reading_soft_state,
     with_soft_reads,
-)
-from bloomish.analysis.coordination.plan.mechanism import Mechanism
-from bloomish.analysis.coordination.plan.plan_in_progress import (
-    AnalysedDeployment,
-    PlanAttempt,
-    PlanRequest,
 )
 from bloomish.analysis.coordination.seal import seal_selection as seals
 from bloomish.analysis.coordination.seal.held_events import (
@@ -56,31 +55,18 @@ from bloomish.analysis.coordination.waits.mechanism import (
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
-    """If a rule does something and a condition holds, then the rule gets a mechanism.
-
-    A row only describes.  The functions of its `Decision` test the condition, and insert.
-    """
-
-    rule: str
-    condition: str
-    mechanism: type[Mechanism]
-    gets: str
-    """The mechanism in words."""
-
-
-@dataclass(frozen=True, slots=True)
 class Decision:
-    """Some rows whose mechanisms one function inserts, so that the prover judges them together."""
+    """A row of the table.  Its mechanisms are inserted at once, and judged together."""
 
     fits: Callable[[PlanAttempt], object]
     """Returns a true value if there is something to decide."""
     insert: Callable[[PlanAttempt], PlanAttempt]
     """Returns the attempt to go on with.  Unless `is_once` is set, it must settle or give up the
     points that it fits.  `PlanAttempt.take` does one of the two."""
-    rows: tuple[Row, ...]
+    mechanisms: tuple[type[Mechanism], ...] = ()
+    """What it may insert.  Each of them checks the finished plan."""
     is_once: bool = False
-    """Whether one run decides all that these rows can decide for a program."""
+    """Whether one run decides all that this row can decide for a program."""
 
 
 def decide(start: AnalysedDeployment, request: PlanRequest) -> PlanAttempt:
@@ -103,135 +89,50 @@ def decide_after_waits(start: AnalysedDeployment, request: PlanRequest) -> PlanA
     return decide(start, replace(request, may_wait=False))
 
 
-def table() -> list[Row]:
-    return [row for decision in DECISIONS for row in decision.rows]
-
-
 def listed_mechanisms() -> list[type[Mechanism]]:
-    return [*dict.fromkeys(row.mechanism for row in table())]
+    return [*dict.fromkeys(one for decision in DECISIONS for one in decision.mechanisms)]
 
-
-STREAM = "reads a stream with a watermark"
-ORDER = "depends on what comes first, or on the rows so far"
-FINAL = "needs all rows for a `final=True` output"
-PART = "takes a part of a transaction"
 
 DECISIONS: tuple[Decision, ...] = (
     # A stream's waits come first, because the other mechanisms must not order its rows.
     Decision(
         waits.wants_windows,
         partial(waits.with_windows, search=decide_after_waits),
-        (
-            Row(STREAM, "it totals or negates a window", Watermark, "a wait for the watermark"),
-            Row(STREAM, "it depends on the order of rows", TimeOrder, "the order of event time"),
-        ),
+        (Watermark, TimeOrder),
         is_once=True,
     ),
-    Decision(
-        wants_rewrites,
-        with_rewrites,
-        (
-            Row(
-                "sends a `Max` or `Min` as a plain value",
-                "the receivers only merge it",
-                Rewrite,
-                "that type on the channel",
-            ),
-        ),
-        is_once=True,
-    ),
+    Decision(wants_rewrites, with_rewrites, (Rewrite,), is_once=True),
     Decision(
         waits.may_have_rounds,
         partial(waits.with_rounds, search=decide_after_waits),
-        (
-            Row(
-                "computes a round from all of the last round",
-                "all inputs are stated to end, or a `final=True` output needs the rounds",
-                Rounds,
-                "a barrier for each round",
-            ),
-        ),
+        (Rounds,),
         is_once=True,
     ),
-    Decision(
-        points_needing_delivery,
-        with_deliveries,
-        (Row("sends a row once", "the row must not be lost", Delivery, "a durable channel"),),
-    ),
-    Decision(
-        seals.points_needing_seals,
-        seals.with_seals,
-        (
-            Row(
-                "needs all rows",
-                "all producers can finish, and no rule needs an order of these rows",
-                Seal,
-                "a seal",
-            ),
-        ),
-    ),
+    Decision(points_needing_delivery, with_deliveries, (Delivery,)),
+    Decision(seals.points_needing_seals, seals.with_seals, (Seal,)),
     # This completes a seal.  The rows below then treat the seal's events like any others.
-    Decision(rules_that_would_fire_again, with_single_firings, (), is_once=True),
+    Decision(rules_that_would_fire_again, with_single_firings, is_once=True),
     Decision(
         waits.prefers_quiescence,
         partial(waits.with_quiescence, search=decide_after_waits, is_last=False),
-        (Row(FINAL, "all inputs are stated to end", Quiescence, "a wait for quiescence"),),
+        (Quiescence,),
         is_once=True,
     ),
+    Decision(rules_reading_soft_state, with_soft_reads, (SoftReads,), is_once=True),
+    Decision(points_needing_order, with_orders, (OutputDeduplication, Consensus, Queue)),
+    Decision(commits.points_needing_commit, commits.with_commits, (AtomicCommit,)),
     Decision(
-        rules_reading_soft_state,
-        with_soft_reads,
-        (
-            Row(
-                "reads both copies and a table that varies",
-                "it changes no table",
-                SoftReads,
-                "one replica's view",
-            ),
-        ),
-        is_once=True,
-    ),
-    Decision(
-        points_needing_order,
-        with_orders,
-        (
-            Row(
-                "sends a row from each copy",
-                "a second copy of the row could change a result",
-                OutputDeduplication,
-                "output deduplication",
-            ),
-            Row(ORDER, "its tables have copies", Consensus, "a log"),
-            Row(ORDER, "its tables have no copies", Queue, "a queue at each node"),
-        ),
-    ),
-    Decision(
-        commits.points_needing_commit,
-        commits.with_commits,
-        (Row(PART, "it depends on the order of transactions", AtomicCommit, "two-phase commit"),),
-    ),
-    Decision(
-        commits.for_stated_commits,
-        commits.with_stated_commits,
-        (
-            Row(
-                PART,
-                "`together` is stated, and a node may refuse its part or raise",
-                AtomicCommit,
-                "two-phase commit",
-            ),
-        ),
-        is_once=True,
+        commits.for_stated_commits, commits.with_stated_commits, (AtomicCommit,), is_once=True
     ),
     # Only the prover can tell whether an order leaves a final output flagged.  If it does not,
     # clients must not be made to end their input.  So this row cannot come earlier.
     Decision(
         waits.needs_quiescence,
         partial(waits.with_quiescence, search=decide_after_waits, is_last=True),
-        (Row(FINAL, "no row above settles it", Quiescence, "a wait for quiescence"),),
+        (Quiescence,),
         is_once=True,
     ),
     # This inserts no mechanism.  It says which line would give rounds in place of an order.
-    Decision(waits.may_advise_rounds, waits.with_advice_on_rounds, (), is_once=True),
+    Decision(waits.may_advise_rounds, waits.with_advice_on_rounds, is_once=True),
 )
 """From the cheapest mechanism to the dearest, unless a comment says otherwise."""

@@ -3,9 +3,9 @@
 Before that, `subtracting_pass.py` decides the channels and the further queues.
 """
 
+from bloomish.analysis.coordination.attempt.mechanism import Mechanism, PlanFindings
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.decisions import listed_mechanisms
-from bloomish.analysis.coordination.plan.mechanism import Mechanism, PlanFindings
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 
 
 def check_plan(attempt: PlanAttempt) -> PlanFindings:

@@ -4,9 +4,9 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 
 from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordinate import Coordinated
+from bloomish.analysis.coordination.attempt.plan_in_progress import LOSSES
 from bloomish.analysis.coordination.channels.delivery_mechanism import Delivery
 from bloomish.analysis.coordination.plan.coordination_plan import Detail, Insertion
-from bloomish.analysis.coordination.plan.plan_in_progress import LOSSES
 from bloomish.analysis.report.text_formatting import wrap_after_label
 
 ONLY_UNPROVED = (

@@ -12,10 +12,10 @@ import click
 from bloomish import ir
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
-from bloomish.analysis.coordination.plan.plan_application import OtherResult, apply_plan
 from bloomish.analysis.coordination.plan.plan_file import write_saved_plan
 from bloomish.analysis.coordination.plan.saved_plan import SavedPlan
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
+from bloomish.analysis.coordination.plan_application import OtherResult, apply_plan
 from bloomish.analysis.load_with_coordination import (
     coordinate_and_share,
     missing_coordination_warning,

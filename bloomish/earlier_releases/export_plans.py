@@ -36,7 +36,7 @@ def is_planned_alone(store: Path) -> bool:
 def has_several_components(spec: TargetSpec) -> bool:
     """Return whether a plan for all components may differ from today's."""
     from bloomish.analysis.check_pipeline import as_deployment
-    from bloomish.analysis.coordination.plan.component_plans import plan_components
+    from bloomish.analysis.coordination.component_plans import plan_components
 
     return len(plan_components(as_deployment(load(spec.text)))) > 1
 
@@ -57,7 +57,7 @@ def earlier_plans(spec: TargetSpec, choices: StoredPlan) -> Iterator[Target]:
     # The analysis takes half a second to import, and most commands do not need it.
     from bloomish.analysis.check_pipeline import as_deployment
     from bloomish.analysis.coordinate import coordinate_as_one
-    from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
+    from bloomish.analysis.coordination.attempt.plan_in_progress import PlanRequest
 
     plain = load(spec.text)
     request = PlanRequest(shards=spec.shards, kept=replace(choices, paths={}) | NUMBERED)

@@ -5,8 +5,8 @@ import json
 import pytest
 
 import bloomish.analysis.coordinate as planning
-from bloomish.analysis.coordination.plan.plan_application import apply_plan
 from bloomish.analysis.coordination.plan.saved_plan import SavedPlan
+from bloomish.analysis.coordination.plan_application import apply_plan
 from bloomish.analysis.load_with_coordination import plan_to_save
 from bloomish.ir.json import to_json
 from bloomish.targets.target_spec import TargetSpec

@@ -9,7 +9,7 @@ import pytest
 from bloomish import coordinate
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordinate import coordinate_deployment
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanRequest
 from bloomish.earlier_releases.store_choices import NUMBERED
 from bloomish.notation.printer import deployment_text
 from bloomish.runtime.evaluate.evaluators import make_evaluator

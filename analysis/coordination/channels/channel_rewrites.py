@@ -10,11 +10,11 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.check_result import Edit, Fix, Report
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt, analyse_deployment
 from bloomish.analysis.coordination.channels.rewrite_mechanism import Rewrite
 from bloomish.analysis.coordination.editing.program_editing import role_of
 from bloomish.analysis.coordination.editing.steps import plan_step
 from bloomish.analysis.coordination.plan.coordination_plan import Insertion
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt, analyse_deployment
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.fixes.candidate_edits import candidate_fixes
 from bloomish.analysis.fixes.edit_application import apply_edits

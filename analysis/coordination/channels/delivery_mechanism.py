@@ -4,10 +4,10 @@ from dataclasses import dataclass, replace
 from typing import Self
 
 from bloomish.analysis.check_result import Point
+from bloomish.analysis.coordination.attempt.mechanism import Mechanism
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.facts.message_cost_estimates import count_rows_per_operation
 from bloomish.analysis.coordination.plan.coordination_plan import Price
-from bloomish.analysis.coordination.plan.mechanism import Mechanism
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 
 

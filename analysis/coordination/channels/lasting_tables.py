@@ -4,20 +4,20 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.editing.program_editing import (
     make_tables_durable,
     role_of,
     with_role,
 )
 from bloomish.analysis.coordination.editing.steps import plan_step
+from bloomish.analysis.coordination.facts.log_placement import is_protocol_owned
 from bloomish.analysis.coordination.intent.declared_intent import (
     DeclaredIntent,
     assume_line_text,
     source_names,
 )
-from bloomish.analysis.coordination.order.log_placement import is_protocol_owned
 from bloomish.analysis.coordination.plan.ledger import Answer, LedgerEntry, Question
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, CollectionNode, RuleNode
 from bloomish.analysis.ghost_collections import ghost_names
 from bloomish.ir.walk import mentions

@@ -9,6 +9,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from bloomish.analysis.check_result import Point
+from bloomish.analysis.coordination.attempt.plan_in_progress import (
+    LOSSES,
+    PlanAttempt,
+    analyse_deployment,
+    role_and_rule_of,
+)
 from bloomish.analysis.coordination.channels.delivery_mechanism import Delivery
 from bloomish.analysis.coordination.editing.program_editing import (
     allow_loss,
@@ -17,12 +23,6 @@ from bloomish.analysis.coordination.editing.program_editing import (
 )
 from bloomish.analysis.coordination.plan import ledger
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult
-from bloomish.analysis.coordination.plan.plan_in_progress import (
-    LOSSES,
-    PlanAttempt,
-    analyse_deployment,
-    role_and_rule_of,
-)
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.points_of_order import PointKind
 from bloomish.notation.cluster import CompiledCluster

@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
+from bloomish.analysis.coordination.attempt.mechanism import Mechanism
 from bloomish.analysis.coordination.plan.coordination_plan import Price
-from bloomish.analysis.coordination.plan.mechanism import Mechanism
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -3,13 +3,11 @@
 - `mechanism.py`: the price and the text of a commit.
 - `commit_selection.py`: which points and which stated transactions get a commit.
 - `commit_insertion.py`: inserts it, with the rules of `templates/commit.py`.
-- `fan_out.py`: the messages that a node sends because of one row.
 - `transaction_submission.py`, `replicated_submitters.py`: submit these messages together, and once.
-- `vote_rules.py`, `prepare_dry_run.py`: how a node votes.
+- `vote_rules.py`: how a node votes.
 - `row_accesses.py`, `lock_selection.py`: what a part locks.
 - `part_conflicts.py`, `turn_rules.py`: two parts for one row take turns.
 - `refusal_reasons.py`, `torn_transactions.py`: what is refused.
-- `vote_entries.py`: what the ledger says about a vote.
 
 To refuse a further case, write a function in `refusal_reasons.py` that returns the reason, and call
 it in `commit_insertion.py`.

@@ -24,16 +24,8 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.check_result import Point
-from bloomish.analysis.coordination.commit.fan_out import (
-    FanOut,
-    TriggeredSend,
-    broadcasts_by_role,
-    fan_outs,
-    with_one_trigger,
-)
 from bloomish.analysis.coordination.commit.lock_selection import LockRules, LockSelection
 from bloomish.analysis.coordination.commit.mechanism import AtomicCommit
-from bloomish.analysis.coordination.commit.prepare_dry_run import DryRun
 from bloomish.analysis.coordination.commit.refusal_reasons import (
     lost_fifo_order_reason,
     self_dependent_vote_reason,
@@ -58,20 +50,28 @@ from bloomish.analysis.coordination.editing.template_instantiation import (
     insert_rules,
     instantiate_template,
 )
-from bloomish.analysis.coordination.facts.message_effects import MessageEffects
-from bloomish.analysis.coordination.facts.shared_analyses import analysis_of
-from bloomish.analysis.coordination.intent.declared_intent import DeclaredIntent
-from bloomish.analysis.coordination.intent.transaction_detection import (
-    RoleAndCollection,
-    TransactionAnalysis,
-)
-from bloomish.analysis.coordination.order.downstream_rules import log_determined_tables
-from bloomish.analysis.coordination.order.log_placement import (
+from bloomish.analysis.coordination.facts.log_placement import (
     further_log_entries,
     is_protocol_owned,
     minimum_cut,
     timer_only_message,
 )
+from bloomish.analysis.coordination.facts.message_effects import MessageEffects
+from bloomish.analysis.coordination.facts.prepare_dry_run import DryRun
+from bloomish.analysis.coordination.facts.shared_analyses import analysis_of
+from bloomish.analysis.coordination.intent.declared_intent import DeclaredIntent
+from bloomish.analysis.coordination.intent.fan_out import (
+    FanOut,
+    TriggeredSend,
+    broadcasts_by_role,
+    fan_outs,
+    with_one_trigger,
+)
+from bloomish.analysis.coordination.intent.transaction_detection import (
+    RoleAndCollection,
+    TransactionAnalysis,
+)
+from bloomish.analysis.coordination.order.downstream_rules import log_determined_tables
 from bloomish.analysis.coordination.order.sharding_analysis import key_columns
 from bloomish.analysis.coordination.plan.coordination_plan import (
     InsertionRefusal,

@@ -3,15 +3,15 @@
 from collections.abc import Sequence
 
 from bloomish.analysis.check_result import Point
+from bloomish.analysis.coordination.attempt.plan_in_progress import (
+    PlanAttempt,
+    role_and_rule_of,
+)
 from bloomish.analysis.coordination.commit.commit_insertion import insert_transactions
 from bloomish.analysis.coordination.commit.mechanism import AtomicCommit
 from bloomish.analysis.coordination.commit.replicated_submitters import with_one_submitter
 from bloomish.analysis.coordination.commit.torn_transactions import without_commit
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult
-from bloomish.analysis.coordination.plan.plan_in_progress import (
-    PlanAttempt,
-    role_and_rule_of,
-)
 
 
 def points_needing_commit(attempt: PlanAttempt) -> list[Point]:

@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 from itertools import product
 
 from bloomish import ir
-from bloomish.analysis.coordination.commit.prepare_dry_run import DryRun
 from bloomish.analysis.coordination.commit.row_accesses import (
     Access,
     Mode,
@@ -22,6 +21,7 @@ from bloomish.analysis.coordination.commit.row_accesses import (
     Value,
 )
 from bloomish.analysis.coordination.editing.program_editing import row_label
+from bloomish.analysis.coordination.facts.prepare_dry_run import DryRun
 
 ANY = ir.Plain("Any")
 

@@ -4,26 +4,26 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Self
 
+from bloomish.analysis.coordination.attempt.mechanism import Mechanism, PlanFindings
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.commit.torn_transactions import (
     diverging_copies,
     find_uncommitted_transactions,
     torn_transactions,
 )
 from bloomish.analysis.coordination.facts.message_cost_estimates import count_rows_per_operation
-from bloomish.analysis.coordination.intent.broken_lines import (
+from bloomish.analysis.coordination.order.mechanism import Order
+from bloomish.analysis.coordination.plan import ledger
+from bloomish.analysis.coordination.plan.coordination_plan import Detail, InsertionRefusal, Price
+from bloomish.analysis.coordination.questions.broken_lines import (
     split_transaction_refusals,
     voting_copy_warnings,
 )
-from bloomish.analysis.coordination.intent.transaction_questions import (
+from bloomish.analysis.coordination.questions.transaction_questions import (
     about_firings,
     about_lines,
     about_votes,
 )
-from bloomish.analysis.coordination.order.mechanism import Order
-from bloomish.analysis.coordination.plan import ledger
-from bloomish.analysis.coordination.plan.coordination_plan import Detail, InsertionRefusal, Price
-from bloomish.analysis.coordination.plan.mechanism import Mechanism, PlanFindings
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 
 

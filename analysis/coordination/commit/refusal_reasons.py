@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence, Set
 
 from bloomish import ir
-from bloomish.analysis.coordination.commit.fan_out import FanOut, fan_outs, reaches_several_nodes
+from bloomish.analysis.coordination.intent.fan_out import FanOut, fan_outs, reaches_several_nodes
 from bloomish.analysis.coordination.intent.transaction_detection import RoleAndCollection
 from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph
 from bloomish.ir.graph_searches import strongly_connected_components

@@ -8,12 +8,6 @@ The coordinator submits the first copy.
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from bloomish.analysis.coordination.channels.deduplication_mechanism import TransactionDeduplication
-from bloomish.analysis.coordination.channels.message_bundling import (
-    TO_A_COORDINATOR,
-    output_dedup_insertion,
-    with_slot_numbers,
-)
 from bloomish.analysis.coordination.commit.commit_insertion import ORIGIN, TRANSACTIONS
 from bloomish.analysis.coordination.editing.program_editing import (
     embed_module,
@@ -26,12 +20,18 @@ from bloomish.analysis.coordination.editing.template_instantiation import (
     insert_rules,
     instantiate_template,
 )
-from bloomish.analysis.coordination.facts.channel_guarantees import (
+from bloomish.analysis.coordination.intent.channel_guarantees import (
     ChannelGuarantees,
     logged_arrivals_by_role,
 )
+from bloomish.analysis.coordination.order.deduplication_mechanism import TransactionDeduplication
 from bloomish.analysis.coordination.order.downstream_rules import multi_tick_rules
 from bloomish.analysis.coordination.order.mechanism import Log
+from bloomish.analysis.coordination.order.message_bundling import (
+    TO_A_COORDINATOR,
+    output_dedup_insertion,
+    with_slot_numbers,
+)
 from bloomish.analysis.coordination.plan.coordination_plan import Insertion, InsertionResult
 from bloomish.analysis.coordination.templates import bundles as templates
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph

@@ -20,8 +20,8 @@ from typing import NamedTuple
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.coordination.commit.prepare_dry_run import DryRun
 from bloomish.analysis.coordination.editing.template_instantiation import conflict_free_columns
+from bloomish.analysis.coordination.facts.prepare_dry_run import DryRun
 from bloomish.checks.ephemeral_collections import SOURCES, VIEWS, is_volatile
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, is_ranking

@@ -8,12 +8,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.coordination.commit.fan_out import FanOut, TriggeredSend
 from bloomish.analysis.coordination.editing.program_editing import row_label
 from bloomish.analysis.coordination.editing.template_instantiation import (
     instantiate_template,
     template_columns,
 )
+from bloomish.analysis.coordination.intent.fan_out import FanOut, TriggeredSend
 from bloomish.analysis.coordination.templates import commit as templates
 from bloomish.notation.program import Program
 

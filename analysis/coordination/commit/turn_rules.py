@@ -17,9 +17,9 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.coordination.commit.prepare_dry_run import TICKET, DryRun
 from bloomish.analysis.coordination.editing.template_instantiation import unused_variables
 from bloomish.analysis.coordination.facts.message_effects import MessageEffects
+from bloomish.analysis.coordination.facts.prepare_dry_run import TICKET, DryRun
 from bloomish.ir.channel_refusals import accepted_of, refused_of
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of

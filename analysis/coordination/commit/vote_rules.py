@@ -28,7 +28,6 @@ from functools import partial
 
 from bloomish import ir
 from bloomish.analysis.coordination.commit.part_conflicts import Conflicts, conflicts_of
-from bloomish.analysis.coordination.commit.prepare_dry_run import TICKET, DryRun
 from bloomish.analysis.coordination.commit.turn_rules import TurnRules
 from bloomish.analysis.coordination.editing.program_editing import row_label
 from bloomish.analysis.coordination.editing.template_instantiation import (
@@ -36,6 +35,7 @@ from bloomish.analysis.coordination.editing.template_instantiation import (
     template_columns,
 )
 from bloomish.analysis.coordination.facts.message_effects import MessageEffects
+from bloomish.analysis.coordination.facts.prepare_dry_run import TICKET, DryRun
 from bloomish.analysis.coordination.templates import commit as templates
 from bloomish.ir.channel_refusals import refused_of
 from bloomish.ir.embedding import Columns

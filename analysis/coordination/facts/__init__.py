@@ -8,8 +8,9 @@
 - `message_keys.py`: in which values the rows of one message agree.
 - `message_effects.py`: what a message changes at a node, and whether the node may refuse it.
 - `same_tick_joins.py`, `single_message_ticks.py`: the rules that a log would keep from ever firing.
-- `uncoordinated_timers.py`: tables that each node decides by its own timer.
-- `channel_guarantees.py`: what the channels into and out of a log must guarantee.
+- `channel_rules.py`, `queue_rules.py`: the closed lists of what a channel or a queue may drop.
+- `log_placement.py`: where a log would go, as a minimum cut.
+- `prepare_dry_run.py`: the rules with which a node tries a part of a transaction.
 - `replica_output_analysis.py`: which rows replicas send, and which of them must arrive once.
 - `message_cost_estimates.py`: how many rows one operation sends on a channel, for its price.
 - `shared_analyses.py`: runs the prover only once on each deployment.

@@ -24,8 +24,8 @@ from bloomish import ir
 from bloomish.analysis.coordination.facts.message_paths.effects_at_node import TableAccess, Visit
 from bloomish.analysis.coordination.facts.message_paths.path_tracing import MessagePaths
 from bloomish.analysis.coordination.facts.message_paths.symbolic_terms import RowTerm
-from bloomish.analysis.coordination.facts.uncoordinated_timers import Rivalry, find_table_rivalry
 from bloomish.analysis.coordination.intent.declared_intent import DeclaredIntent
+from bloomish.analysis.coordination.intent.uncoordinated_timers import Rivalry, find_table_rivalry
 from bloomish.analysis.dependency_graph_queries import SOURCES, RuleNode
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir.walk import mentions

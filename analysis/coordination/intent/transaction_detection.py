@@ -24,24 +24,24 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.check_result import Point
-from bloomish.analysis.coordination.commit.fan_out import (
-    FanOut,
-    TriggeredSend,
-    fan_outs,
-    reaches_several_nodes,
-)
-from bloomish.analysis.coordination.commit.prepare_dry_run import DryRun
 from bloomish.analysis.coordination.editing.program_editing import row_label
-from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.facts.effect_conditions import one_always_happens
+from bloomish.analysis.coordination.facts.log_placement import is_protocol_owned
 from bloomish.analysis.coordination.facts.message_effects import MessageEffects
 from bloomish.analysis.coordination.facts.message_paths.effects_at_node import Visit
 from bloomish.analysis.coordination.facts.message_paths.symbolic_terms import (
     SEVERAL,
     are_mutually_exclusive,
 )
+from bloomish.analysis.coordination.facts.prepare_dry_run import DryRun
+from bloomish.analysis.coordination.intent.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.intent.fan_out import (
+    FanOut,
+    TriggeredSend,
+    fan_outs,
+    reaches_several_nodes,
+)
 from bloomish.analysis.coordination.intent.votes import Votes, effects_of_arrival
-from bloomish.analysis.coordination.order.log_placement import is_protocol_owned
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, reachable_from
 from bloomish.ir.walk import walk_expressions
 

@@ -8,10 +8,10 @@ order.  So the plan asks.  Until the author answers, the first such effect decid
 
 from collections.abc import Sequence
 
-from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.facts.effect_conditions import one_always_happens
 from bloomish.analysis.coordination.facts.effects import Effect
 from bloomish.analysis.coordination.facts.message_effects import MessageEffects
+from bloomish.analysis.coordination.intent.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 
 

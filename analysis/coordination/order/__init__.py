@@ -4,8 +4,7 @@ Whether and where:
 
 - `mechanism.py`: the price and the text of queues and logs.
 - `order_selection.py`: which points get a queue or a log.
-- `queue_rules.py`, `queue_choices.py`: which other arrivals get a queue, by the closed list.
-- `log_placement.py`: where a log goes, as a minimum cut.
+- `queue_choices.py`: which other arrivals get a queue, by the closed list.
 - `refusal_reasons.py`: why a log cannot settle a point of order.
 
 The insertion, with the rules of `templates/log.py`:
@@ -19,15 +18,15 @@ The insertion, with the rules of `templates/log.py`:
 
 What an order takes with it:
 
+- `deduplication_mechanism.py`, `message_bundling.py`: what all replicas send counts once.
+- `soft_state.py`: keeps tables that vary out of a log.
 - `agreed_time_and_random.py`: `now()` and `random()` with the same values at all replicas.
 - `replicated_timers.py`: lets a timer fire once for all replicas.
 - `multi_tick_commands.py`: lets a log wait for a command that takes several ticks.
 - `sibling_order.py`: lets a queue take a header before the body that is sent with it.
-- `periodic_commands.py`: keeps inserted timers from filling an outbox while a log has no majority.
 
 What makes it faster:
 
-- `volatile_commands.py`: the reads and firings that wait in a queue without a write to the disk.
 - `command_effects.py`: the rules that a command triggers, and the values that it determines.
 - `command_footprints.py`, `row_key_expressions.py`: the keys of the rows that a command touches.
 - `command_batching.py`: the rules that let commands with different keys share a tick.

@@ -7,8 +7,8 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bloomish.analysis.check_result import Report
-from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.facts.message_paths.path_tracing import Logs
+from bloomish.analysis.coordination.intent.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.intent.replicated_tables import ReplicationAnalysis
 from bloomish.analysis.coordination.plan.coordination_plan import (
     Insertion,

@@ -8,22 +8,22 @@ from typing import Any
 import networkx as nx
 
 from bloomish.analysis.check_result import Point
-from bloomish.analysis.coordination.channels.message_bundling import (
-    deduplicate_replicated_send,
-    insert_atomic_messages,
-    insert_output_dedup,
-)
 from bloomish.analysis.coordination.editing.program_editing import (
     row_label,
     without_unused_channels,
 )
-from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role
+from bloomish.analysis.coordination.facts.log_placement import overtaking_fifo_channels
 from bloomish.analysis.coordination.facts.replica_output_analysis import ReplicatedSend
 from bloomish.analysis.coordination.facts.shared_analyses import analysis_of
+from bloomish.analysis.coordination.intent.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.order.insertion_draft import OrderDraft, OrderedDeployment
 from bloomish.analysis.coordination.order.log_insertion import insert_order
-from bloomish.analysis.coordination.order.log_placement import overtaking_fifo_channels
 from bloomish.analysis.coordination.order.mechanism import Order
+from bloomish.analysis.coordination.order.message_bundling import (
+    deduplicate_replicated_send,
+    insert_atomic_messages,
+    insert_output_dedup,
+)
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult
 from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.monotonicity_modes import CONST

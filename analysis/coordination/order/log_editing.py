@@ -5,7 +5,6 @@ from dataclasses import replace
 from typing import Any, cast
 
 from bloomish import ir
-from bloomish.analysis.coordination.channels.message_bundling import with_slot_numbers
 from bloomish.analysis.coordination.editing.program_editing import (
     add_to_role,
     embed_module,
@@ -40,6 +39,7 @@ from bloomish.analysis.coordination.order.log_kinds import (
     QUEUES,
     log_for,
 )
+from bloomish.analysis.coordination.order.message_bundling import with_slot_numbers
 from bloomish.analysis.coordination.order.replicated_timers import SharedTimer
 from bloomish.analysis.coordination.plan.coordination_plan import (
     LogKind,

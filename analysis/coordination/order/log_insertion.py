@@ -27,19 +27,28 @@ from typing import Any
 import networkx as nx
 
 from bloomish.analysis.check_result import Point, Report
+from bloomish.analysis.coordination.attempt.plan_in_progress import LOSSES
 from bloomish.analysis.coordination.editing.program_editing import (
     added_rule_names,
     role_of,
     row_label,
     unused_module_path,
 )
-from bloomish.analysis.coordination.facts.channel_guarantees import Guarantee
+from bloomish.analysis.coordination.facts.log_placement import (
+    further_log_entries,
+    group_points_by_role,
+    is_protocol_owned,
+    minimum_cut,
+    nearest_goal_rule,
+    overtaking_fifo_channels,
+)
 from bloomish.analysis.coordination.facts.same_tick_joins import (
     chance_join_message,
     events_joined_by_chance,
     joined_event_sources,
 )
 from bloomish.analysis.coordination.facts.shared_analyses import analysis_of
+from bloomish.analysis.coordination.intent.channel_guarantees import Guarantee
 from bloomish.analysis.coordination.intent.declared_intent import DeclaredIntent
 from bloomish.analysis.coordination.intent.replicated_tables import (
     REPLICAS,
@@ -73,13 +82,6 @@ from bloomish.analysis.coordination.order.log_kinds import (
     LogImplementation,
     log_for,
 )
-from bloomish.analysis.coordination.order.log_placement import (
-    further_log_entries,
-    is_protocol_owned,
-    minimum_cut,
-    nearest_goal_rule,
-    overtaking_fifo_channels,
-)
 from bloomish.analysis.coordination.order.mechanism import (
     Consensus,
     Order,
@@ -105,10 +107,8 @@ from bloomish.analysis.coordination.plan.coordination_plan import (
     InsertionResult,
 )
 from bloomish.analysis.coordination.plan.mechanism_names import LOG, path_after, stored_path
-from bloomish.analysis.coordination.plan.plan_in_progress import LOSSES
 from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph, RuleNode
 from bloomish.analysis.monotonicity_inference import Inference
-from bloomish.analysis.monotonicity_modes import PART
 from bloomish.analysis.points_of_order import PointKind
 from bloomish.analysis.verdicts.verdict_selection import FLAGGED
 from bloomish.checks.snapshot_coverage import log_dependents
@@ -151,58 +151,6 @@ def insert_order(
     rest = [point for point in points if point not in left]
     step = make_inserter(rest, options).insert()[0] if rest else first.result_with_refusals(())
     return replace(step, real=replace(step.real, refusals=(*refusals, *step.real.refusals)))
-
-
-def group_points_by_role(
-    inference: Inference, points: Sequence[Point]
-) -> dict[str, tuple[list[Point], list[RuleNode]]]:
-    """Group points by the role that needs a log, with the rules that need an order.
-
-    The order is not always needed at the flagged rule.  If a clock decides what is sent, the
-    receiving rules need it.  If a message comes from a join whose rows meet only by chance, that
-    join needs it.
-    """
-    system = inference.system
-    found: dict[str, tuple[list[Point], list[RuleNode]]] = {}
-    for point in points:
-        units = system.units_of_rule(point.role, point.rule)
-        if point.kind == PointKind.CLOCK.value:
-            sent = {unit.head for unit in units if unit.op == "<~"}
-            units = [reader for node in sent for reader in system.readers[node]] or units
-        if point.kind == PointKind.UNGUARDED_JOIN.value:
-            units = [join for unit in units for join in _joins_needing_order(inference, unit)]
-        for unit in units:
-            mine, goals = found.setdefault(unit.role, ([], []))
-            goals.append(unit)
-            if point not in mine:
-                mine.append(point)
-    return found
-
-
-def _joins_needing_order(inference: Inference, unit: RuleNode) -> list[RuleNode]:
-    """Return the rules that need an order so that `unit` misses no row.
-
-    These are the joins in other roles that feed `unit` and may miss rows.  If there are none, the
-    result is `[unit]`.
-    """
-    system = inference.system
-    partial = {
-        conclusion.unit.id for conclusion in inference.conclusions if conclusion.mode is PART
-    }
-    queue = [unit]
-    elsewhere = []
-    for reader in queue:
-        gaps = [use.node for use in reader.positives if inference.modes[use.node] is PART]
-        makers = [
-            producer
-            for node in gaps
-            for producer in system.producers[node]
-            if producer.id in partial
-        ]
-        if not makers and reader.role != unit.role:
-            elsewhere.append(reader)
-        queue += [maker for maker in makers if maker not in queue]
-    return elsewhere or [unit]
 
 
 def _broken_join_reason(system: AnalysisGraph, role: str, entries: Sequence[str]) -> str:

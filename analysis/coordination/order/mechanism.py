@@ -3,7 +3,12 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from bloomish.analysis.coordination.intent.broken_lines import (
+from bloomish.analysis.coordination.attempt.mechanism import Mechanism, PlanFindings
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.order.command_submission import FOR_SOME
+from bloomish.analysis.coordination.plan import ledger
+from bloomish.analysis.coordination.plan.coordination_plan import Detail, Price
+from bloomish.analysis.coordination.questions.broken_lines import (
     copies_in_two_roles,
     copies_that_miss_commands,
     copies_without_rows,
@@ -11,13 +16,8 @@ from bloomish.analysis.coordination.intent.broken_lines import (
     split_decisions,
     varying_table_refusals,
 )
-from bloomish.analysis.coordination.intent.copy_questions import about_copies, unproved_copies
-from bloomish.analysis.coordination.intent.whole_messages import piling_message_warnings
-from bloomish.analysis.coordination.order.command_submission import FOR_SOME
-from bloomish.analysis.coordination.plan import ledger
-from bloomish.analysis.coordination.plan.coordination_plan import Detail, Price
-from bloomish.analysis.coordination.plan.mechanism import Mechanism, PlanFindings
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.questions.copy_questions import about_copies, unproved_copies
+from bloomish.analysis.coordination.questions.whole_messages import piling_message_warnings
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 
 FOR_SOME_NODES = (

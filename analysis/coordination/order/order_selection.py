@@ -13,11 +13,19 @@ from dataclasses import replace
 from functools import partial
 
 from bloomish.analysis.check_result import Point, Report
+from bloomish.analysis.coordination.attempt.plan_in_progress import (
+    PlanAttempt,
+    RoleAndRule,
+    role_and_rule_of,
+    unflagged_point,
+)
 from bloomish.analysis.coordination.channels.reliable_delivery import with_deliveries
 from bloomish.analysis.coordination.editing.program_editing import row_label
-from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role
+from bloomish.analysis.coordination.facts.log_placement import group_points_by_role, minimum_cut
 from bloomish.analysis.coordination.facts.message_paths.effects_at_node import Visit
 from bloomish.analysis.coordination.facts.message_paths.path_tracing import Logs
+from bloomish.analysis.coordination.facts.queue_rules import Obstacle
+from bloomish.analysis.coordination.intent.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.order.agreed_time_and_random import rules_needing_agreed_values
 from bloomish.analysis.coordination.order.insertion_draft import (
     LogOptions,
@@ -30,19 +38,10 @@ from bloomish.analysis.coordination.order.insertion_draft_editing import (
     add_send_deduplication,
     rules_sharing_tables_with,
 )
-from bloomish.analysis.coordination.order.log_insertion import group_points_by_role
-from bloomish.analysis.coordination.order.log_placement import minimum_cut
 from bloomish.analysis.coordination.order.mechanism import Consensus, Queue
 from bloomish.analysis.coordination.order.queue_choices import QueueChoices
-from bloomish.analysis.coordination.order.queue_rules import Obstacle
 from bloomish.analysis.coordination.order.soft_state import points_of_unlogged_copies
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult
-from bloomish.analysis.coordination.plan.plan_in_progress import (
-    PlanAttempt,
-    RoleAndRule,
-    role_and_rule_of,
-    unflagged_point,
-)
 from bloomish.analysis.coordination.seal.mechanism import Seal
 from bloomish.analysis.coordination.seal.seal_selection import why_no_order
 from bloomish.analysis.monotonicity_inference import Inference

@@ -6,25 +6,24 @@ from itertools import combinations
 
 import networkx as nx
 
-from bloomish.analysis.coordination.commit.mechanism import AtomicCommit
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.editing.program_editing import row_label
 from bloomish.analysis.coordination.facts.commutation import order_dependencies
 from bloomish.analysis.coordination.facts.effects import Arrival
-from bloomish.analysis.coordination.facts.same_tick_joins import (
-    events_joined_by_chance,
-    joined_event_sources,
-)
-from bloomish.analysis.coordination.order.log_placement import overtaking_fifo_channels
-from bloomish.analysis.coordination.order.mechanism import Order, Queue
-from bloomish.analysis.coordination.order.queue_rules import (
+from bloomish.analysis.coordination.facts.log_placement import overtaking_fifo_channels
+from bloomish.analysis.coordination.facts.queue_rules import (
     Obstacle,
     is_confluent,
     is_total_of_inputs,
     obstacles_to_row_by_row,
 )
+from bloomish.analysis.coordination.facts.same_tick_joins import (
+    events_joined_by_chance,
+    joined_event_sources,
+)
+from bloomish.analysis.coordination.order.mechanism import Order, Queue
 from bloomish.analysis.coordination.plan import ledger
 from bloomish.analysis.coordination.plan.ledger import Exemption, LedgerEntry, Question
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 
 ROW_BY_ROW = "a tick equals its rows one at a time"
 CONFLUENT = "no schedule changes what its rows lead to"
@@ -54,7 +53,8 @@ class QueueChoices:
             self._bundled.update(torn, overtaking_fifo_channels(self._effects.system, role, torn))
         self._verdicts = {one.collection: one.word for one in attempt.result.report.verdicts}
         parts = attempt.transactions.transaction_channels.channels
-        self._parts = parts | attempt.entries_of(AtomicCommit)
+        commits = (one for one in attempt.insertions if one.carried_as == ledger.COMMIT)
+        self._parts = parts.union(*(commit.entries for commit in commits))
         self._entries: dict[Arrival, LedgerEntry] = {}
         self.obstacles: dict[Arrival, Obstacle] = {}
         """The arrivals that need a queue, each with the reason."""

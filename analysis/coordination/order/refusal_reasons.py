@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Sequence
 
 from bloomish.analysis.check_result import Point
+from bloomish.analysis.coordination.facts.log_placement import is_protocol_owned
 from bloomish.analysis.coordination.order.agreed_time_and_random import is_polling_rule
 from bloomish.analysis.coordination.order.downstream_rules import multi_tick_rules
-from bloomish.analysis.coordination.order.log_placement import is_protocol_owned
 from bloomish.analysis.coordination.order.multi_tick_commands import find_endless_rule
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionRefusal
 from bloomish.analysis.dependency_graph_queries import RuleNode

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.check_result import Point
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt, unflagged_point
 from bloomish.analysis.coordination.editing.program_editing import (
     embed_module,
     replace_rules,
@@ -19,10 +20,9 @@ from bloomish.analysis.coordination.editing.program_editing import (
 )
 from bloomish.analysis.coordination.editing.steps import plan_step
 from bloomish.analysis.coordination.editing.template_instantiation import insert_rules
-from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role
+from bloomish.analysis.coordination.intent.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.order.mechanism import SoftReads
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt, unflagged_point
 from bloomish.analysis.dependency_graph_queries import MONITORS, SOURCES, AnalysisGraph, RuleNode
 from bloomish.ir import rule_origins
 from bloomish.notation.cluster import CompiledCluster

@@ -1,13 +1,9 @@
-"""A plan: while it is made, as a result, in its file, and in a store.
+"""A plan: as a result, in its file, and in a store.
 
-- `plan_in_progress.py`: what is inserted so far, and which points are still open.
-- `mechanism.py`: what every mechanism defines.
-- `component_plans.py`: plans each component alone.  `joined_result.py` joins the results.
 - `coordination_plan.py`, `ledger.py`, `coordinated.py`: the finished plan and its result, as data.
 - `rule_locations.py`: names rules by their source lines, in what is printed.
 - `replica_group_advice.py`: which nodes an insertion waits for, and which should be `replicated`.
 - `saved_plan.py`, `plan_file.py`: the steps for one source, and their place in `NAME.plan.json`.
-- `plan_application.py`: takes saved steps again, without a search.
 - `mechanism_names.py`: what its logs, queues and commits are called.
 - `stored_plan.py`: the choices of a running plan, which a new plan must keep.
 

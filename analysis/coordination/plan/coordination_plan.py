@@ -58,7 +58,7 @@ class Insertion:
     summary_labels: ClassVar[tuple[str, ...]] = ("warning",)
     """The labels of those `details` that the short plan shows, too."""
 
-    # What the mechanism does for the rows of `entries`.  `channels/` adds the rest.
+    # What the mechanism does for the rows of `entries`.  `subtraction/` adds the rest.
     has_log: ClassVar[bool] = False
     """Senders submit the rows to a log."""
     has_queue: ClassVar[bool] = False

@@ -17,8 +17,8 @@ from functools import cached_property
 import networkx as nx
 
 from bloomish.analysis.check_result import Point
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanRequest
 from bloomish.analysis.coordination.facts.same_tick_joins import messages_separated_by_log
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
 from bloomish.analysis.coordination.seal.seal_granularity import (
     choose_partition_columns,
     ending_columns,

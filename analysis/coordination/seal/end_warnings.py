@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt, unflagged_point
 from bloomish.analysis.coordination.facts.effect_properties import is_idempotent, merges, only_shows
 from bloomish.analysis.coordination.facts.effects import Effect
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt, unflagged_point
 from bloomish.analysis.coordination.seal.blocked_reads import Wait, wait_of
 from bloomish.analysis.coordination.seal.undeclared_ends import AwaitedEnd
 from bloomish.analysis.points_of_order import PointKind

@@ -15,6 +15,12 @@ are only shown.  Otherwise the rule is split, and each result passes in one tick
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.analysis.coordination.attempt.plan_in_progress import (
+    LOSSES,
+    AnalysedDeployment,
+    PlanAttempt,
+    analyse_deployment,
+)
 from bloomish.analysis.coordination.editing.program_editing import (
     replace_rules,
     role_of,
@@ -25,12 +31,6 @@ from bloomish.analysis.coordination.editing.template_instantiation import (
     insert_rules,
     instantiate_template,
     unused_variables,
-)
-from bloomish.analysis.coordination.plan.plan_in_progress import (
-    LOSSES,
-    AnalysedDeployment,
-    PlanAttempt,
-    analyse_deployment,
 )
 from bloomish.analysis.coordination.seal.mechanism import Seal
 from bloomish.analysis.coordination.seal.seal_rewriting import ORIGIN

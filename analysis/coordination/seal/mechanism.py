@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Self
 
+from bloomish.analysis.coordination.attempt.mechanism import Mechanism, PlanFindings
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.facts.effect_properties import merges, only_shows
 from bloomish.analysis.coordination.plan import ledger
 from bloomish.analysis.coordination.plan.coordination_plan import Price
-from bloomish.analysis.coordination.plan.mechanism import Mechanism, PlanFindings
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.seal.end_warnings import (
     merged_result_warnings,
     unused_end_warnings,

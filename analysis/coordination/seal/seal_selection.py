@@ -11,21 +11,24 @@ from collections.abc import Sequence, Set
 from dataclasses import replace
 
 from bloomish.analysis.check_result import Point
-from bloomish.analysis.coordination.channels.reliable_delivery import NOT_DROPPED, insert_deliveries
-from bloomish.analysis.coordination.editing.program_editing import without_unused_channels
-from bloomish.analysis.coordination.facts.same_tick_joins import (
-    chance_join_message,
-    messages_separated_by_log,
-)
-from bloomish.analysis.coordination.order.log_insertion import group_points_by_role
-from bloomish.analysis.coordination.order.log_placement import is_protocol_owned, minimum_cut
-from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult
-from bloomish.analysis.coordination.plan.plan_in_progress import (
+from bloomish.analysis.coordination.attempt.plan_in_progress import (
     LOSSES,
     PlanAttempt,
     analyse_deployment,
     role_and_rule_of,
 )
+from bloomish.analysis.coordination.channels.reliable_delivery import NOT_DROPPED, insert_deliveries
+from bloomish.analysis.coordination.editing.program_editing import without_unused_channels
+from bloomish.analysis.coordination.facts.log_placement import (
+    group_points_by_role,
+    is_protocol_owned,
+    minimum_cut,
+)
+from bloomish.analysis.coordination.facts.same_tick_joins import (
+    chance_join_message,
+    messages_separated_by_log,
+)
+from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult
 from bloomish.analysis.coordination.seal.blocked_reads import wait_of, would_wait_for_ever
 from bloomish.analysis.coordination.seal.mechanism import Seal
 from bloomish.analysis.coordination.seal.other_readers import collections_read_by

@@ -10,7 +10,7 @@ of time, in which each order waits for all earlier prices.  Other rows have noth
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
 from bloomish.analysis.streams.watermark_insertion import watermarked_columns, with_watermarks

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from bloomish.analysis.coordination.attempt.mechanism import Mechanism, PlanFindings
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.plan import ledger
 from bloomish.analysis.coordination.plan.coordination_plan import Detail, Price
-from bloomish.analysis.coordination.plan.mechanism import Mechanism, PlanFindings
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.waits.final_output_lookups import impatient_lookups
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 

@@ -18,6 +18,14 @@ from itertools import chain
 
 from bloomish import ir
 from bloomish.analysis.check_result import Point
+from bloomish.analysis.coordination.attempt.plan_in_progress import (
+    AnalysedDeployment,
+    PlanAttempt,
+    PlanRequest,
+    RoleAndRule,
+    analyse_deployment,
+    role_and_rule_of,
+)
 from bloomish.analysis.coordination.channels.channel_rewrites import apply_one_rewrite
 from bloomish.analysis.coordination.channels.reliable_delivery import points_needing_delivery
 from bloomish.analysis.coordination.editing.program_editing import added_rule_names
@@ -26,14 +34,6 @@ from bloomish.analysis.coordination.plan.coordination_plan import (
     Insertion,
     InsertionRefusal,
     Proposal,
-)
-from bloomish.analysis.coordination.plan.plan_in_progress import (
-    AnalysedDeployment,
-    PlanAttempt,
-    PlanRequest,
-    RoleAndRule,
-    analyse_deployment,
-    role_and_rule_of,
 )
 from bloomish.analysis.coordination.seal.seal_insertion import why_not_sealable
 from bloomish.analysis.coordination.seal.seal_selection import points_needing_seals

@@ -11,7 +11,7 @@ from bloomish import ir
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.compile_target_services import target_for_cluster
 from bloomish.analysis.coordination.editing.program_editing import role_of, with_role
-from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.intent.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.targets.program_loading import Target

@@ -11,12 +11,12 @@ from bloomish import coordinate, ir
 from bloomish.analysis.coordinate import Coordinated, as_deployment
 from bloomish.analysis.coordination.commit.vote_rules import VoteRules
 from bloomish.analysis.coordination.editing.program_editing import role_of
-from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.facts.log_placement import RowRateEstimator, minimum_cut
 from bloomish.analysis.coordination.facts.message_effects import MessageEffects
 from bloomish.analysis.coordination.facts.same_tick_joins import events_joined_by_chance
+from bloomish.analysis.coordination.intent.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.intent.transaction_detection import TransactionAnalysis
 from bloomish.analysis.coordination.order.command_batching import command_batching_rules
-from bloomish.analysis.coordination.order.log_placement import RowRateEstimator, minimum_cut
 from bloomish.analysis.coordination.order.sharding_analysis import key_columns
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.monotonicity_inference import infer_modes

@@ -24,9 +24,9 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.coordination.commit.fan_out import fan_outs, reaches_several_nodes
 from bloomish.analysis.coordination.editing.program_editing import role_of
 from bloomish.analysis.coordination.facts.message_effects import MessageEffects
+from bloomish.analysis.coordination.intent.fan_out import fan_outs, reaches_several_nodes
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.notation.program import compile
 from bloomish.runtime.simulation.explore.explorer import explore

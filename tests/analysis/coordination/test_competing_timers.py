@@ -4,7 +4,7 @@ import pytest
 
 from bloomish import coordinate, simulate
 from bloomish.analysis.check_pipeline import as_deployment
-from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.intent.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.order.mechanism import Order
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.report.plan_report import render

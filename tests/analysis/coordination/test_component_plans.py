@@ -6,9 +6,9 @@ import pytest
 
 from bloomish import coordinate, join, simulate
 from bloomish.analysis.check_pipeline import as_deployment
-from bloomish.analysis.coordination.plan.plan_application import apply_plan
-from bloomish.analysis.coordination.plan.plan_in_progress import analyse_deployment
+from bloomish.analysis.coordination.attempt.plan_in_progress import analyse_deployment
 from bloomish.analysis.coordination.plan.saved_plan import SavedPlan
+from bloomish.analysis.coordination.plan_application import apply_plan
 from bloomish.analysis.load_with_coordination import plan_to_save
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.inserted_mechanisms import (

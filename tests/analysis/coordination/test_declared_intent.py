@@ -7,7 +7,7 @@ from click.testing import CliRunner
 
 from bloomish import BloomishError, coordinate
 from bloomish.analysis.check_pipeline import as_deployment
-from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.intent.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.intent.transaction_detection import TransactionAnalysis
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.report.plan_report import render

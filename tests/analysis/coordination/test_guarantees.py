@@ -3,8 +3,8 @@
 import pytest
 
 from bloomish import coordinate, simulate
+from bloomish.analysis.coordination.attempt.plan_in_progress import analyse_deployment
 from bloomish.analysis.coordination.editing.program_editing import role_of
-from bloomish.analysis.coordination.plan.plan_in_progress import analyse_deployment
 from bloomish.cli.show import as_source_text
 from bloomish.programs.log.sieve import BEAT
 from bloomish.runtime.node.replica.log_state import LogStateReader

@@ -8,8 +8,8 @@ import pytest
 from bloomish import coordinate
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordinate import coordinate_as_one
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanRequest
 from bloomish.analysis.coordination.order import log_insertion
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
 from bloomish.runtime.node.replica import stored_plan
 from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.runtime.node.replica.stored_rules import StoredRules

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from bloomish import coordinate, simulate
-from bloomish.analysis.coordination.channels import subtracting_pass
 from bloomish.analysis.coordination.order.mechanism import Order
+from bloomish.analysis.coordination.subtraction import subtracting_pass
 from bloomish.analysis.report.plan_report import render
 from bloomish.programs import backups, chain, sharded_names
 from bloomish.targets.program_loading import load

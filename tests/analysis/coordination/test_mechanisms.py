@@ -10,9 +10,9 @@ import pytest
 
 from bloomish import Cluster, coordinate, replicated
 from bloomish.analysis.coordination import decisions
+from bloomish.analysis.coordination.attempt.mechanism import Mechanism
 from bloomish.analysis.coordination.editing.program_editing import guarantee_delivery, row_label
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult, Price
-from bloomish.analysis.coordination.plan.mechanism import Mechanism
 from bloomish.analysis.report.plan_report import as_data, render
 from bloomish.cli.coordinate import coordinate as command
 from bloomish.ir.json import serialize_program, to_json
@@ -66,8 +66,7 @@ def with_toy(attempt):
     return attempt
 
 
-TOY_ROW = decisions.Row("sends a row", "`--with toy` is given", Toy, "a toy")
-TOY = decisions.Decision(Toy.is_forced, with_toy, (TOY_ROW,), is_once=True)
+TOY = decisions.Decision(Toy.is_forced, with_toy, (Toy,), is_once=True)
 
 
 def test_a_mechanism_needs_one_file_and_one_row_in_the_table(monkeypatch):

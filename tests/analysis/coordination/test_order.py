@@ -44,7 +44,7 @@ from bloomish import (
 )
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.editing.program_editing import role_of, unused_module_path
-from bloomish.analysis.coordination.order.log_placement import minimum_cut
+from bloomish.analysis.coordination.facts.log_placement import minimum_cut
 from bloomish.analysis.coordination.order.sharding_analysis import key_columns
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.monotonicity_inference import infer_modes

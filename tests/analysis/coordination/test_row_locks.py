@@ -12,8 +12,8 @@ from benchmarks.programs import machines
 from bloomish import coordinate, ir
 from bloomish.analysis.coordinate import as_deployment
 from bloomish.analysis.coordination.commit.lock_selection import LockSelection
-from bloomish.analysis.coordination.commit.prepare_dry_run import DryRun
 from bloomish.analysis.coordination.editing.program_editing import replace_rules, role_of
+from bloomish.analysis.coordination.facts.prepare_dry_run import DryRun
 from bloomish.analysis.report.plan_report import render
 from bloomish.programs.protocols.row_locks import RowLocks
 from bloomish.runtime.evaluate.evaluator import TickFailed

@@ -9,13 +9,13 @@ import pytest
 from bloomish import BloomishError, coordinate
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordination.editing.steps import steps_of
-from bloomish.analysis.coordination.plan.plan_application import (
+from bloomish.analysis.coordination.plan.plan_file import read_saved_plan, write_saved_plan
+from bloomish.analysis.coordination.plan.saved_plan import deployment_digest
+from bloomish.analysis.coordination.plan_application import (
     OtherSource,
     apply_plan,
     replay_steps,
 )
-from bloomish.analysis.coordination.plan.plan_file import read_saved_plan, write_saved_plan
-from bloomish.analysis.coordination.plan.saved_plan import deployment_digest
 from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.main import run
 from bloomish.runtime.node.plan_validation import load_validated_target

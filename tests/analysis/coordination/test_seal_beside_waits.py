@@ -4,7 +4,7 @@ import pytest
 
 from bloomish import coordinate, simulate
 from bloomish.analysis.coordinate import as_deployment, coordinate_as_one
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanRequest
 from bloomish.cli.main import run as run_command
 from bloomish.runtime.simulation.explore.plan_refutation import behind_reclaimed_tables
 from tests.runtime.simulation.coordinated.trials import cluster_in

@@ -4,8 +4,8 @@ import pytest
 
 from bloomish import coordinate, simulate
 from bloomish.analysis.check_pipeline import as_deployment
-from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.intent import transaction_detection
+from bloomish.analysis.coordination.intent.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.intent.transaction_detection import TransactionAnalysis
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from tests.analysis.coordination.case_files import Case

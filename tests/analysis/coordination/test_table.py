@@ -1,12 +1,9 @@
-"""The table of decisions: the manual has it, and the planner takes no decision back."""
-
-from pathlib import Path
+"""The table of decisions: the planner takes no decision back."""
 
 import pytest
 
 from bloomish import coordinate
-from bloomish.analysis.coordination.decisions import table
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from tests.analysis.coordination.sample import as_copies
 from tests.analysis.mutants import mutant
 from tests.analysis.streams.generator import generated
@@ -14,7 +11,6 @@ from tests.programs.decisions import target
 from tests.runtime.simulation.coordinated.programs import generated as with_channels
 from tests.runtime.simulation.coordinated.trials import cluster_in
 
-PAGE = Path(__file__).parents[3] / "docs/reference/mechanisms.md"
 PLANS = {
     "tests.programs.worlds.streams:ranking": ["rounds"],
     "tests.programs.worlds.streams:walking": ["rounds"],
@@ -22,12 +18,6 @@ PLANS = {
     "tests.ordinary.second.floating_licences:cluster": ["consensus", "one voice", "local order"],
 }
 """Rounds with and without an end, a queue without a proof, and one with an unflagged timer."""
-
-
-def test_the_page_begins_with_the_table():
-    first = next(part for part in PAGE.read_text().split("\n\n") if part.startswith("|"))
-    rows = [line.strip("| ").split(" | ")[:3] for line in first.splitlines()[2:]]
-    assert rows == [[row.rule, row.condition, row.gets] for row in table()]
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish.analysis.coordinate import as_deployment
-from bloomish.analysis.coordination.plan.plan_in_progress import (
+from bloomish.analysis.coordination.attempt.plan_in_progress import (
     AnalysedDeployment,
     analyse_deployment,
 )

@@ -8,14 +8,10 @@ import pytest
 
 from bloomish import check, coordinate
 from bloomish.analysis.check_pipeline import as_deployment
-from bloomish.analysis.coordination.channels import (
-    channel_choices,
-    channel_rules,
-    repeated_channels,
-    retry_suppression,
-)
+from bloomish.analysis.coordination.facts import channel_rules, queue_rules
 from bloomish.analysis.coordination.facts.effects import Effects
-from bloomish.analysis.coordination.order import queue_rules
+from bloomish.analysis.coordination.intent import repeated_channels
+from bloomish.analysis.coordination.subtraction import channel_choices, retry_suppression
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.ir.errors import ProgramError
 from bloomish.notation.elaborate import Compiled

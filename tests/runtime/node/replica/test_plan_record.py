@@ -13,7 +13,7 @@ from bloomish import connect
 from bloomish.analysis import coordinate, result_cache
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordination.editing.steps import STEPS, steps_of
-from bloomish.analysis.coordination.plan.plan_application import replay_steps
+from bloomish.analysis.coordination.plan_application import replay_steps
 from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.main import run
 from bloomish.runtime.network.cluster_file import ClusterFile

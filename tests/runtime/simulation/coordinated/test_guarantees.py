@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from bloomish import coordinate
-from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
-from bloomish.analysis.coordination.order import queue_rules
+from bloomish.analysis.coordination.facts import queue_rules
+from bloomish.analysis.coordination.intent.channel_guarantees import ChannelGuarantees
 from bloomish.programs import backups
 from bloomish.runtime.simulation.coordinated import judge
 from bloomish.runtime.simulation.coordinated.liveness_checks import needless_waits

@@ -15,6 +15,7 @@ from math import inf
 import networkx as nx
 
 from bloomish.analysis.components import Component, components
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanRequest
 from bloomish.analysis.coordination.editing.program_editing import (
     avoiding_paths,
     module_paths,
@@ -22,12 +23,11 @@ from bloomish.analysis.coordination.editing.program_editing import (
     with_inserted_by,
 )
 from bloomish.analysis.coordination.editing.step_replay import take_steps
+from bloomish.analysis.coordination.joined_result import joined_result
 from bloomish.analysis.coordination.order.mechanism import Log, Order
 from bloomish.analysis.coordination.plan.coordinated import Coordinated
 from bloomish.analysis.coordination.plan.coordination_plan import Insertion
-from bloomish.analysis.coordination.plan.joined_result import joined_result
 from bloomish.analysis.coordination.plan.mechanism_names import word_of
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanRequest
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.coordination.seal.mechanism import Seal
 from bloomish.analysis.coordination.waits.mechanism import Quiescence

@@ -2,11 +2,11 @@
 
 from dataclasses import dataclass
 
-from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role
-from bloomish.analysis.coordination.intent.broken_lines import undeduplicated_copy_warnings
+from bloomish.analysis.coordination.attempt.mechanism import Mechanism, PlanFindings
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.intent.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.plan.coordination_plan import Price
-from bloomish.analysis.coordination.plan.mechanism import Mechanism, PlanFindings
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.questions.broken_lines import undeduplicated_copy_warnings
 
 ROWS_WAIT = "nothing; rows for a node that is down wait at the replicas"
 STAMPED = "one from each replica that has the command, and its acknowledgement"

@@ -3,8 +3,8 @@
 from dataclasses import dataclass, field
 from typing import ClassVar, Self
 
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.plan.coordination_plan import Insertion, InsertionRefusal
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 
 
 @dataclass(slots=True)

@@ -8,12 +8,12 @@ from bloomish.analysis.coordination.editing.program_editing import (
     with_fifo,
     without_unused_channels,
 )
-from bloomish.analysis.coordination.facts.channel_guarantees import (
+from bloomish.analysis.coordination.facts.message_paths.path_tracing import MessagePaths
+from bloomish.analysis.coordination.facts.shared_analyses import analysis_of
+from bloomish.analysis.coordination.intent.channel_guarantees import (
     ChannelGuarantees,
     logged_arrivals_by_role,
 )
-from bloomish.analysis.coordination.facts.message_paths.path_tracing import MessagePaths
-from bloomish.analysis.coordination.facts.shared_analyses import analysis_of
 from bloomish.analysis.coordination.intent.transaction_detection import TransactionAnalysis
 from bloomish.analysis.coordination.plan.coordination_plan import (
     Insertion,

@@ -5,7 +5,7 @@ from itertools import combinations
 
 from bloomish import ir
 from bloomish.analysis.check_result import Point
-from bloomish.analysis.coordination.facts.channel_guarantees import (
+from bloomish.analysis.coordination.intent.channel_guarantees import (
     ChannelGuarantees,
     logged_arrivals_by_role,
 )

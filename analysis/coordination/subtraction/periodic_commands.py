@@ -10,11 +10,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.coordination.channels.retry_suppression import with_holding_module
 from bloomish.analysis.coordination.editing.program_editing import replace_rules, unused_module_path
 from bloomish.analysis.coordination.editing.steps import plan_step
 from bloomish.analysis.coordination.editing.template_instantiation import insert_rules
 from bloomish.analysis.coordination.order.replicated_timers import PROPOSAL
+from bloomish.analysis.coordination.subtraction.retry_suppression import with_holding_module
 from bloomish.ir import rule_origins
 from bloomish.ir.expression_rewriting import tuple_of
 from bloomish.ir.walk import atoms_of

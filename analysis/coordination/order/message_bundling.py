@@ -7,10 +7,6 @@ from collections.abc import Collection, Mapping, Set
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.coordination.channels.deduplication_mechanism import (
-    OutputDeduplication,
-    SendDeduplication,
-)
 from bloomish.analysis.coordination.editing.program_editing import (
     added_rule_names,
     embed_module,
@@ -27,13 +23,17 @@ from bloomish.analysis.coordination.editing.template_instantiation import (
     instantiate_template,
     template_columns,
 )
+from bloomish.analysis.coordination.facts.log_placement import PACKER
 from bloomish.analysis.coordination.facts.replica_output_analysis import ReplicatedSend
 from bloomish.analysis.coordination.order.command_effects import REPLY, REPLY_SENDER
 from bloomish.analysis.coordination.order.command_submission import (
     LogEntrySource,
     send_as_view_rule,
 )
-from bloomish.analysis.coordination.order.log_placement import PACKER
+from bloomish.analysis.coordination.order.deduplication_mechanism import (
+    OutputDeduplication,
+    SendDeduplication,
+)
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult
 from bloomish.analysis.coordination.templates import bundles as templates
 from bloomish.analysis.coordination.templates import log as log_templates

@@ -2,15 +2,15 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.facts.effects import Effect, Effects
 from bloomish.analysis.coordination.facts.message_keys import MessageKeys
+from bloomish.analysis.coordination.facts.queue_rules import is_confluent
+from bloomish.analysis.coordination.intent.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.intent.declared_intent import assume_line_text
-from bloomish.analysis.coordination.intent.routes import Race, races
-from bloomish.analysis.coordination.order.queue_rules import is_confluent
 from bloomish.analysis.coordination.plan import ledger
 from bloomish.analysis.coordination.plan.ledger import LedgerEntry, Question
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.questions.routes import Race, races
 
 Finding = Question | LedgerEntry
 """A question, or the entry for the line that answers it."""

@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.commit.mechanism import AtomicCommit
 from bloomish.analysis.coordination.facts.effects import Arrival
 from bloomish.analysis.coordination.intent.votes import effects_of_arrival
 from bloomish.analysis.coordination.order.mechanism import Order
 from bloomish.analysis.coordination.plan import ledger
 from bloomish.analysis.coordination.plan.ledger import LedgerEntry
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.streams.batch_equivalent import holds_results_of_a_wait
 from bloomish.ir.walk import mentions
 

@@ -20,13 +20,8 @@ from dataclasses import astuple, replace
 from typing import Any
 
 from bloomish import ir
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt, analyse_deployment
 from bloomish.analysis.coordination.channels.delivery_mechanism import Delivery
-from bloomish.analysis.coordination.channels.retry_rules import (
-    RelayedChannel,
-    Retry,
-    find_retries,
-    triggering_events,
-)
 from bloomish.analysis.coordination.editing.program_editing import (
     embed_module,
     replace_rules,
@@ -41,7 +36,12 @@ from bloomish.analysis.coordination.editing.template_instantiation import (
 )
 from bloomish.analysis.coordination.intent.declared_intent import assume_line_text
 from bloomish.analysis.coordination.plan.ledger import Basis, LedgerEntry
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt, analyse_deployment
+from bloomish.analysis.coordination.subtraction.retry_rules import (
+    RelayedChannel,
+    Retry,
+    find_retries,
+    triggering_events,
+)
 from bloomish.analysis.coordination.templates import retries as templates
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.ir import rule_origins

@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Mapping, Sequence, Set
 
 from bloomish import ir
-from bloomish.analysis.coordination.commit.fan_out import fan_outs
 from bloomish.analysis.coordination.facts.effect_properties import bound_by
 from bloomish.analysis.coordination.facts.effects import Effect
 from bloomish.analysis.coordination.intent.declared_intent import assume_line_text, source_names
+from bloomish.analysis.coordination.intent.fan_out import fan_outs
 from bloomish.analysis.coordination.intent.transaction_detection import (
     MissingLine,
     Transaction,

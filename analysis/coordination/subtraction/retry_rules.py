@@ -7,12 +7,12 @@ their rules in the coordinated program.
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
-from bloomish.analysis.coordination.channels.channel_rules import may_be_held
-from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.facts.channel_rules import may_be_held
 from bloomish.analysis.coordination.facts.effect_properties import is_reply
 from bloomish.analysis.coordination.facts.repeated_rows import may_lose_in_turn, stamped_places
+from bloomish.analysis.coordination.intent.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.order.command_submission import delivered_collection_name
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.dependency_graph_queries import (
     SOURCES,
     AnalysisGraph,

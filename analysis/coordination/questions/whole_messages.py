@@ -14,7 +14,6 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.coordination.editing.program_editing import row_label
-from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.facts.commutation import order_dependencies
 from bloomish.analysis.coordination.facts.effect_properties import (
     bound_by,
@@ -27,10 +26,11 @@ from bloomish.analysis.coordination.facts.effects import Arrival, Effect, Effect
 from bloomish.analysis.coordination.facts.message_keys import MessageKeys
 from bloomish.analysis.coordination.facts.message_paths.effects_at_node import TableAccess, Visit
 from bloomish.analysis.coordination.facts.message_paths.symbolic_terms import are_mutually_exclusive
+from bloomish.analysis.coordination.facts.queue_rules import obstacles_to_row_by_row
 from bloomish.analysis.coordination.facts.repeated_rows import may_lose
+from bloomish.analysis.coordination.intent.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.intent.declared_intent import assume_line_text, source_names
 from bloomish.analysis.coordination.intent.transaction_detection import may_raise
-from bloomish.analysis.coordination.order.queue_rules import obstacles_to_row_by_row
 from bloomish.analysis.coordination.plan.coordination_plan import Insertion
 from bloomish.analysis.coordination.plan.ledger import Answer, Question
 from bloomish.analysis.dependency_graph_queries import RuleNode

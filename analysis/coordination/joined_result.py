@@ -9,9 +9,9 @@ from dataclasses import replace
 from itertools import count
 
 from bloomish.analysis.check_result import Point, Report
+from bloomish.analysis.coordination.attempt.plan_in_progress import analyse_deployment
 from bloomish.analysis.coordination.plan.coordinated import Coordinated
 from bloomish.analysis.coordination.plan.coordination_plan import CoordinationPlan
-from bloomish.analysis.coordination.plan.plan_in_progress import analyse_deployment
 from bloomish.analysis.coordination.plan.rule_locations import RuleLocations
 from bloomish.notation.cluster import CompiledCluster
 

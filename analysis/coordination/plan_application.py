@@ -7,11 +7,11 @@ import bloomish.analysis.coordinate  # noqa: F401  # the planner's modules defin
 from bloomish.analysis.coordination.editing.program_editing import row_label, with_inserted_by
 from bloomish.analysis.coordination.editing.step_replay import take_steps
 from bloomish.analysis.coordination.editing.steps import with_steps
-from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
-from bloomish.analysis.coordination.intent.whole_messages import split_messages
+from bloomish.analysis.coordination.intent.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.order.log_editing import QUEUE
 from bloomish.analysis.coordination.plan.saved_plan import SavedPlan, Step, deployment_digest
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
+from bloomish.analysis.coordination.questions.whole_messages import split_messages
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.cluster import CompiledCluster

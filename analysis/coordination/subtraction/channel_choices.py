@@ -6,13 +6,12 @@ from functools import cached_property
 from itertools import combinations_with_replacement
 
 from bloomish import ir
-from bloomish.analysis.coordination.channels.channel_rules import (
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.facts.channel_rules import (
     is_order_visible,
     may_arrive_in_any_order,
     may_undo_a_timeout,
 )
-from bloomish.analysis.coordination.channels.repeated_channels import RepeatedChannels
-from bloomish.analysis.coordination.facts.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.facts.commutation import order_dependencies
 from bloomish.analysis.coordination.facts.effect_properties import (
     is_idempotent,
@@ -22,13 +21,14 @@ from bloomish.analysis.coordination.facts.effect_properties import (
     only_shows,
 )
 from bloomish.analysis.coordination.facts.effects import Arrival, Effect
+from bloomish.analysis.coordination.facts.queue_rules import is_confluent
+from bloomish.analysis.coordination.intent.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.intent.declared_intent import assume_line_text
+from bloomish.analysis.coordination.intent.repeated_channels import RepeatedChannels
 from bloomish.analysis.coordination.order.mechanism import Log, Queue
-from bloomish.analysis.coordination.order.queue_rules import is_confluent
 from bloomish.analysis.coordination.plan import ledger
 from bloomish.analysis.coordination.plan.coordination_plan import Insertion
 from bloomish.analysis.coordination.plan.ledger import Exemption, LedgerEntry
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.seal.mechanism import Seal
 from bloomish.ir.walk import mentions
 

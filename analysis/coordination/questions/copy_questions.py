@@ -3,7 +3,8 @@
 from collections.abc import Iterator, Sequence
 
 from bloomish import ir
-from bloomish.analysis.coordination.facts.channel_guarantees import (
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.intent.channel_guarantees import (
     ChannelGuarantees,
     logged_arrivals_by_role,
 )
@@ -11,7 +12,6 @@ from bloomish.analysis.coordination.intent.declared_intent import assume_line_te
 from bloomish.analysis.coordination.intent.replicated_tables import TableReplication
 from bloomish.analysis.coordination.plan.coordination_plan import Insertion
 from bloomish.analysis.coordination.plan.ledger import LOG, Answer, LedgerEntry, Question
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.plan_gaps import UNPROVED_COPIES
 from bloomish.ir.walk import mentions

@@ -6,10 +6,10 @@ alone, but one update is lost.  No mechanism isolates a round trip, so the plan 
 
 from collections.abc import Iterator
 
-from bloomish.analysis.coordination.facts.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.facts.effects import column_of
 from bloomish.analysis.coordination.facts.message_paths.effects_at_node import Visit
 from bloomish.analysis.coordination.facts.message_paths.gossip_detection import derived_columns
+from bloomish.analysis.coordination.intent.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.intent.declared_intent import source_names
 from bloomish.analysis.coordination.plan.ledger import Question
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph

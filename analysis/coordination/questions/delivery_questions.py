@@ -4,10 +4,10 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.facts.effects import Effect, Effects
 from bloomish.analysis.coordination.intent.declared_intent import assume_line_text, source_names
 from bloomish.analysis.coordination.plan.ledger import LOG, Answer, Question, QuestionKind
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
 
 KEPT = (
     "on each channel whose rows must all arrive. Each row costs a write at both ends, and rows "

@@ -2,24 +2,24 @@
 
 from collections.abc import Iterator
 
-from bloomish.analysis.coordination.channels.channel_choices import ChannelChoices
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.channels.lasting_tables import about_forgetful_tables
 from bloomish.analysis.coordination.channels.reliable_delivery import with_guarantees
-from bloomish.analysis.coordination.channels.retry_suppression import with_bounded_retries
-from bloomish.analysis.coordination.commit.vote_entries import (
-    deleted_result_entries,
-    final_output_entries,
-    vote_entries,
-)
-from bloomish.analysis.coordination.intent import questions
-from bloomish.analysis.coordination.intent.delivery_questions import about_delivery
-from bloomish.analysis.coordination.intent.lost_updates import about_lost_updates
-from bloomish.analysis.coordination.intent.whole_messages import messages_split_by
 from bloomish.analysis.coordination.order.mechanism import Queue
 from bloomish.analysis.coordination.order.order_selection import with_serial_queues
 from bloomish.analysis.coordination.order.queue_choices import QueueChoices
 from bloomish.analysis.coordination.plan.ledger import WAIT, LedgerEntry
-from bloomish.analysis.coordination.plan.plan_in_progress import PlanAttempt
+from bloomish.analysis.coordination.questions import other_questions as questions
+from bloomish.analysis.coordination.questions.delivery_questions import about_delivery
+from bloomish.analysis.coordination.questions.lost_updates import about_lost_updates
+from bloomish.analysis.coordination.questions.whole_messages import messages_split_by
+from bloomish.analysis.coordination.subtraction.channel_choices import ChannelChoices
+from bloomish.analysis.coordination.subtraction.retry_suppression import with_bounded_retries
+from bloomish.analysis.coordination.subtraction.vote_entries import (
+    deleted_result_entries,
+    final_output_entries,
+    vote_entries,
+)
 from bloomish.analysis.coordination.waits.mechanism import TimeOrder
 
 

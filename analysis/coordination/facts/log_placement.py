@@ -24,6 +24,7 @@ from bloomish.analysis.coordination.facts.same_tick_joins import messages_separa
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.monotonicity_modes import NONDET, PART, SEQ
+from bloomish.analysis.points_of_order import PointKind
 from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.analysis.properties.seal_contracts import is_in_module
 
@@ -62,6 +63,58 @@ def minimum_cut(inference: Inference, role: str, goals: Iterable[RuleNode]) -> L
     cut = sorted(name for name, end in reached - {SOURCE} if (name, "out") not in reached)
     rates = RowRateEstimator(inference.system)
     return LogCut(tuple(dict.fromkeys(cut)), sum(rates.rows_per_operation(name) for name in cut))
+
+
+def group_points_by_role(
+    inference: Inference, points: Sequence[Point]
+) -> dict[str, tuple[list[Point], list[RuleNode]]]:
+    """Group points by the role that needs a log, with the rules that need an order.
+
+    The order is not always needed at the flagged rule.  If a clock decides what is sent, the
+    receiving rules need it.  If a message comes from a join whose rows meet only by chance, that
+    join needs it.
+    """
+    system = inference.system
+    found: dict[str, tuple[list[Point], list[RuleNode]]] = {}
+    for point in points:
+        units = system.units_of_rule(point.role, point.rule)
+        if point.kind == PointKind.CLOCK.value:
+            sent = {unit.head for unit in units if unit.op == "<~"}
+            units = [reader for node in sent for reader in system.readers[node]] or units
+        if point.kind == PointKind.UNGUARDED_JOIN.value:
+            units = [join for unit in units for join in _joins_needing_order(inference, unit)]
+        for unit in units:
+            mine, goals = found.setdefault(unit.role, ([], []))
+            goals.append(unit)
+            if point not in mine:
+                mine.append(point)
+    return found
+
+
+def _joins_needing_order(inference: Inference, unit: RuleNode) -> list[RuleNode]:
+    """Return the rules that need an order so that `unit` misses no row.
+
+    These are the joins in other roles that feed `unit` and may miss rows.  If there are none, the
+    result is `[unit]`.
+    """
+    system = inference.system
+    partial = {
+        conclusion.unit.id for conclusion in inference.conclusions if conclusion.mode is PART
+    }
+    queue = [unit]
+    elsewhere = []
+    for reader in queue:
+        gaps = [use.node for use in reader.positives if inference.modes[use.node] is PART]
+        makers = [
+            producer
+            for node in gaps
+            for producer in system.producers[node]
+            if producer.id in partial
+        ]
+        if not makers and reader.role != unit.role:
+            elsewhere.append(reader)
+        queue += [maker for maker in makers if maker not in queue]
+    return elsewhere or [unit]
 
 
 def further_log_entries(

@@ -2,7 +2,7 @@
 
 from collections.abc import Set
 
-from bloomish.analysis.coordination.channels.channel_rules import (
+from bloomish.analysis.coordination.facts.channel_rules import (
     is_order_visible,
     is_sent_for_ever,
     is_sent_until_acknowledged,

@@ -1,8 +1,8 @@
 """What the channels into and out of a log need.
 
 The prover says which rules depend on an order.  The paths of the rows say what the senders of a log
-must then guarantee, and which of its messages must be deduplicated.  `channels/` decides all
-other channels.  All answers are about the program as it was before any log or commit.
+must then guarantee, and which of its messages must be deduplicated.  `subtraction/` decides
+all other channels.  All answers are about the program as it was before any log or commit.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -10,7 +10,6 @@ from functools import cached_property
 from itertools import chain, combinations
 from typing import Literal as OneOf
 
-from bloomish.analysis.coordination.channels.repeated_channels import RepeatedChannels
 from bloomish.analysis.coordination.editing.program_editing import row_label
 from bloomish.analysis.coordination.facts.effect_properties import is_read
 from bloomish.analysis.coordination.facts.effects import Effects
@@ -36,6 +35,7 @@ from bloomish.analysis.coordination.facts.replica_output_analysis import (
     why_duplicates_harm,
 )
 from bloomish.analysis.coordination.intent.declared_intent import DeclaredIntent
+from bloomish.analysis.coordination.intent.repeated_channels import RepeatedChannels
 from bloomish.analysis.coordination.intent.replicated_tables import ReplicationAnalysis
 from bloomish.analysis.coordination.plan.coordination_plan import Insertion
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
