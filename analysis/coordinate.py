@@ -77,7 +77,6 @@ from bloomish.analysis.coordination.subtraction.periodic_commands import (
 from bloomish.analysis.coordination.subtraction.subtracting_pass import subtract
 from bloomish.analysis.coordination.subtraction.volatile_commands import with_volatile_commands
 from bloomish.analysis.coordination.waits.mechanism import Quiescence
-from bloomish.analysis.dependency_graph import DependencyGraph
 from bloomish.analysis.ghost_collections import without_ghosts
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.verdicts.accepted_races import without_accepting_lines
@@ -113,8 +112,7 @@ def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Co
     if any(is_uncompiled_service(role.program) for role in deployed.deployment.roles):
         return _coordinate_services(deployed)
     found = _plan_of_all(deployed, request)
-    declared = [*DependencyGraph(deployed.deployment).nodes]
-    if found.runs and (paths := paths_for_several(found.steps, request.kept, declared)):
+    if found.runs and (paths := paths_for_several(found.steps, request.kept, deployed)):
         return _plan_of_all(deployed, replace(request, kept=request.kept | StoredPlan(paths=paths)))
     return found
 
@@ -237,7 +235,6 @@ def _finish_result(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
         tuple(dict.fromkeys(findings.refusals)),
         tuple(best.proposals),
         tuple(Unproved(verdict.collection, verdict.proof) for verdict in gaps),
-        breaks_a_guarantee=bool(findings.broken_guarantees),
         broken_guarantees=tuple(findings.broken_guarantees),
         warnings=tuple(dict.fromkeys((*findings.broken_guarantees, *findings.warnings))),
         rule_locations=locations,

@@ -31,7 +31,6 @@ def joined_result(
         proposals=tuple(one for plan in plans for one in plan.proposals),
         not_proved=tuple(one for plan in plans for one in plan.not_proved),
         warnings=tuple(dict.fromkeys(one for plan in plans for one in plan.warnings)),
-        breaks_a_guarantee=any(plan.breaks_a_guarantee for plan in plans),
         broken_guarantees=tuple(one for plan in plans for one in plan.broken_guarantees),
         ledger=tuple(dict.fromkeys(one for plan in plans for one in plan.ledger)),
         questions=tuple(one for plan in plans for one in plan.questions),

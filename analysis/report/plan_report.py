@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import Any
 
 from bloomish.analysis.audit.required_guarantees import one_for_each_rule
-from bloomish.analysis.convergence.unreplicated_inputs import local_input_warnings
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.order.mechanism import Consensus, Order
 from bloomish.analysis.coordination.plan.coordination_plan import (
@@ -16,7 +15,6 @@ from bloomish.analysis.coordination.plan.coordination_plan import (
 )
 from bloomish.analysis.coordination.plan.rule_locations import without_repeated_files
 from bloomish.analysis.coordination.waits.mechanism import Watermark
-from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.proofs.replica_agreement_steps import SKIPPED
 from bloomish.analysis.report.idle_traffic import idle_traffic
 from bloomish.analysis.report.insertion_text import (
@@ -77,11 +75,12 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
         "insertions": [_insertion_data(coordinated, insertion) for insertion in plan.insertions],
         "before": {verdict.collection: verdict.word for verdict in coordinated.before.verdicts},
         "after": {verdict.collection: verdict.word for verdict in coordinated.after.verdicts},
+        "breaks_a_guarantee": plan.breaks_a_guarantee,
         "status": coordinated.status,
         "strict_status": coordinated.strict_status,
         "needs": [as_json(need) for need in coordinated.needs],
         "open_needs": [as_json(need) for need in coordinated.open_needs],
-        "warnings": _plan_warnings(coordinated),
+        "warnings": coordinated.warnings,
         "idle": [as_json(one) for one in idle_traffic(coordinated.deployed.deployment)],
     }
 
@@ -103,25 +102,9 @@ def _insertion_data(coordinated: Coordinated, insertion: Insertion) -> dict[str,
     }
 
 
-def _plan_warnings(coordinated: Coordinated) -> list[str]:
-    system = AnalysisGraph(coordinated.deployed.deployment)
-    doubted = (
-        f"the invariant {invariant.collection} may break, and nothing is inserted for it: "
-        f"{invariant.why}\n"
-        '  help: state `assume("copies", ...)` for its tables, and let the rule that receives a '
-        "message make the test, not the rule that sends it"
-        for invariant in coordinated.after.invariants
-        if not (invariant.confluent or coordinated.plan.insertions)
-    )
-    asked = {one.role for one in coordinated.plan.questions if one.kind == "copies"}
-    replicas = {role: size for role, size in system.sizes.items() if role not in asked}
-    warnings = (*local_input_warnings(system, replicas), *doubted, *coordinated.plan.warnings)
-    return [*map(coordinated.plan.rule_locations.rewrite, warnings)]
-
-
 def _paragraphs(coordinated: Coordinated, details: bool) -> Iterator[Iterable[str]]:
     plan = coordinated.plan
-    yield (f"warning: {warning}" for warning in _plan_warnings(coordinated))
+    yield (f"warning: {warning}" for warning in coordinated.warnings)
     yield _open_need_lines(coordinated)
     yield (line for question in plan.questions for line in _help_lines(f"question: {question}"))
     yield _idle_lines(coordinated)

@@ -66,7 +66,7 @@ ALONE = "nothing is inserted into a cluster that has a service; give it a cluste
 @click.option(
     "--strict",
     is_flag=True,
-    help="Also exit with 1 if the plan has a warning about its cost.",
+    help="Exit with 1 if there is a warning.",
 )
 @MECHANISM
 @SHARDS
@@ -147,13 +147,14 @@ def coordinate(
         note_validated_plan(loaded, spec)
     plan = plan or (save_plan and output is None)
     only_plan = plan or form == "json"
-    status = (coordinated.strict_status if strict else coordinated.status) or differs
+    strict_status = differs or coordinated.strict_status or int(any(loaded.diagnostics.values()))
+    status = strict_status if strict else differs or coordinated.status
     if only_plan or output is not None or status:  # the plan is printed
         original = target_for_cluster(loaded.spec, before)
         coordinated = replace(coordinated, before=add_races(coordinated.before, original))
     if form == "json":
         data = as_data(coordinated) | {"rehearsal": rehearsal_data(rehearsal)}
-        print_json(data | {key: data[key] or differs for key in ("status", "strict_status")})
+        print_json(data | {"status": differs or coordinated.status, "strict_status": strict_status})
     elif plan or output is not None:
         click.echo(render(coordinated, details), nl=False)
     if status and not only_plan and output is None:

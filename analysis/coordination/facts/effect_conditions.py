@@ -1,8 +1,8 @@
-"""Whether each row has one of some effects, and whether two effects exclude each other.
+"""Whether each row has one of some effects.
 
 The body of an effect is a formula over *tests*.  A test asks whether a collection has a row, or how
 two values compare.  All outcomes of all tests are tried, as if they were independent.  So "always"
-and "never" are proofs, and their opposites only say that no proof was found.
+is a proof, and its opposite only says that no proof was found.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
@@ -31,13 +31,6 @@ def one_always_happens(effects: Effects, cases: Iterable[Effect], finds_rows: bo
     tests = _Tests(effects, finds_rows)
     formulas = [*map(tests.formula_of, cases)]
     return tests.prove(lambda outcomes: any(formula(outcomes) for formula in formulas))
-
-
-def excludes_all(effects: Effects, effect: Effect, others: Iterable[Effect]) -> bool:
-    """Return whether a row that has one effect has none of some others."""
-    tests = _Tests(effects, finds_rows=False)
-    first, *formulas = map(tests.formula_of, (effect, *others))
-    return tests.prove(lambda found: not (first(found) and any(one(found) for one in formulas)))
 
 
 class _Tests:

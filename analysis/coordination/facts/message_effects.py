@@ -44,15 +44,11 @@ class MessageEffects:
 
         Repeat until no view is added, and return the result.
         """
-        again = True
-        while again:
-            again = False
-            for rule in self.program.rules:
-                if rule.op != "<=" or rule.head in names or self.kinds[rule.head] not in VIEWS:
-                    continue
-                if belongs(rule, names):
-                    names.add(rule.head)
-                    again = True
+        rules = [
+            one for one in self.program.rules if one.op == "<=" and self.kinds[one.head] in VIEWS
+        ]
+        while more := {rule.head for rule in rules if belongs(rule, names)} - names:
+            names |= more
         return frozenset(names)
 
     def with_views_of(self, tables: set[str]) -> frozenset[str]:
@@ -134,24 +130,6 @@ class MessageEffects:
             for part in source_rule.body
             if self._is_guard(part, source_rule)
         }
-
-    def holds_for_every_message(self, rule: ir.Rule, seen: frozenset[str] = frozenset()) -> bool:
-        """Return whether a rule holds for every message, whatever is in it or in the node's state.
-
-        `seen` holds the views that led to this rule, so that a cycle of views ends.
-        """
-        if len(rule.body) != 1 or not is_positive(rule.body[0]):
-            return False
-        args = [arg for arg in rule.body[0].args if not isinstance(arg, ir.Wild)]
-        if not all(isinstance(arg, ir.Var) for arg in args) or len(set(args)) < len(args):
-            return False
-        name = rule.body[0].collection
-        if name in seen:
-            return False
-        views = (other for other in self.program.rules if other.head == name and other.op == "<=")
-        return name in self.entries or any(
-            self.holds_for_every_message(view, seen | {name}) for view in views
-        )
 
     # ----------------------------------------------------------------- guards
 

@@ -89,18 +89,10 @@ class _ShardKeySearch:
     def _reachable_collections(self) -> frozenset[str]:
         """Return the entries and all collections that are derived from them."""
         reached = set(self.entries)
-        again = True
-        while again:
-            again = False
-            for rule in self.program.rules:
-                if rule.head in reached or self.kinds[rule.head] in ENDS:
-                    continue
-                if any(
-                    isinstance(literal, ir.Atom) and literal.collection in reached
-                    for literal in rule.body
-                ):
-                    reached.add(rule.head)
-                    again = True
+        rules = [rule for rule in self.program.rules if self.kinds[rule.head] not in ENDS]
+        reads = [(atom.collection, rule.head) for rule in rules for atom in atoms_of(rule)]
+        while more := {head for name, head in reads if name in reached} - reached:
+            reached |= more
         return frozenset(reached)
 
     def find_obstacle(self, start: str, column: int) -> str:

@@ -4,8 +4,10 @@ from dataclasses import dataclass
 
 from bloomish.analysis.audit.required_guarantees import Need
 from bloomish.analysis.check_result import Report, Verdict
+from bloomish.analysis.convergence.unreplicated_inputs import local_input_warnings
 from bloomish.analysis.coordination.plan.coordination_plan import CoordinationPlan, Unproved
 from bloomish.analysis.coordination.plan.saved_plan import Step
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.verdicts.verdict_selection import FLAGGED
 from bloomish.ir.notebook_display import Displayed
 from bloomish.notation.cluster import CompiledCluster
@@ -52,8 +54,25 @@ class Coordinated(Displayed):
 
     @property
     def strict_status(self) -> int:
-        """The exit status of `coordinate --strict`: also 1 if the plan has a warning."""
-        return self.status or int(bool(self.plan.warnings))
+        """The exit status of `coordinate --strict`: also 1 if there are `warnings`."""
+        return self.status or int(bool(self.warnings))
+
+    @property
+    def warnings(self) -> list[str]:
+        """The warnings about the whole plan, with source lines.  An insertion may have its own."""
+        system = AnalysisGraph(self.deployed.deployment)
+        doubted = (
+            f"the invariant {invariant.collection} may break, and nothing is inserted for it: "
+            f"{invariant.why}\n"
+            '  help: state `assume("copies", ...)` for its tables, and let the rule that receives '
+            "a message make the test, not the rule that sends it"
+            for invariant in self.after.invariants
+            if not (invariant.confluent or self.plan.insertions)
+        )
+        asked = {one.role for one in self.plan.questions if one.kind == "copies"}
+        replicas = {role: size for role, size in system.sizes.items() if role not in asked}
+        warnings = (*local_input_warnings(system, replicas), *doubted, *self.plan.warnings)
+        return [*map(self.plan.rule_locations.rewrite, warnings)]
 
     @property
     def not_proved(self) -> tuple[Unproved, ...]:

@@ -221,12 +221,8 @@ class CoordinationPlan:
     not_proved: tuple[Unproved, ...] = ()
     """The collections that `check` still flags after the insertions, only because a proof is
     missing."""
-    needless: bool = False
-    """Always False: no order is inserted into a target that `check` proves."""
     warnings: tuple[str, ...] = ()
     """The guarantees that the plan cannot give, and those that cost more than one may expect."""
-    breaks_a_guarantee: bool = False
-    """Whether rows may be counted twice, overtaken, or taken at once.  `warnings` says which."""
     rule_locations: RuleLocations = field(default_factory=RuleLocations, compare=False)
     """The plan's fields call rules by their ids.  What is printed has their source lines."""
     ledger: tuple[LedgerEntry, ...] = ()
@@ -235,6 +231,10 @@ class CoordinationPlan:
     """What only the author can answer.  A question gives the status 1."""
     broken_guarantees: tuple[str, ...] = ()
     """Those `warnings` that are about guarantees, and not about costs."""
+
+    @property
+    def breaks_a_guarantee(self) -> bool:
+        return bool(self.broken_guarantees)
 
     @property
     def unwritten_lines(self) -> tuple[tuple[str, str], ...]:

@@ -17,6 +17,8 @@ from typing import Any, NamedTuple
 from bloomish.analysis.coordination.plan.ledger import QUEUE
 from bloomish.analysis.coordination.plan.saved_plan import Step
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
+from bloomish.analysis.dependency_graph import DependencyGraph
+from bloomish.notation.cluster import CompiledCluster
 
 LOG, COMMIT = "order", "commit"
 
@@ -47,7 +49,7 @@ def path_after(word: str, subjects: Sequence[str], declared: Iterable[str] = ())
 
 
 def paths_for_several(
-    steps: Sequence[Step], kept: StoredPlan, declared: Sequence[str]
+    steps: Sequence[Step], kept: StoredPlan, source: CompiledCluster
 ) -> dict[str, str]:
     """Return the `paths` of the new logs and commits that are not alone in a plan."""
     paths: dict[str, str] = {}
@@ -57,7 +59,7 @@ def paths_for_several(
             if not (
                 stored_path(kept, word, subjects) or (word == LOG and subjects[0] in kept.logs)
             ):
-                path = path_after(word, subjects, declared)
+                path = path_after(word, subjects, DependencyGraph(source.deployment).nodes)
                 paths |= {f"{word} {one}": path for one in subjects}
     return paths
 

@@ -111,7 +111,6 @@ def _parts(
 def insert_seals(
     before: CompiledCluster,
     inference: Inference,
-    report: Report,
     points: Sequence[Point],
     coarse: Set[str] = frozenset(),
     reads: Sequence[Point] = (),

@@ -163,7 +163,6 @@ def _seals_for(attempt: PlanAttempt, points: Sequence[Point], coarse: Set[str]) 
     step = insert_seals(
         now.deployed,
         now.inference,
-        now.report,
         points,
         coarse,
         ordered_reads(attempt),

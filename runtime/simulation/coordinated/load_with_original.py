@@ -17,7 +17,6 @@ from bloomish.analysis.load_with_coordination import (
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.whole_channels import whole_channels
 from bloomish.notation.cluster import CompiledCluster
-from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.simulation.coordinated.batch_oracle import BatchOracle, has_waits
 from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent, UnwrittenLines
 from bloomish.runtime.simulation.coordinated.original_program import (
@@ -102,7 +101,5 @@ def attach_original(
     plain = cluster_of_target(target_for_cluster(spec, before), nodes)
     programs = {role.name: role.program for role in before.deployment.roles}
     whole = {wire for role in after.deployment.roles for wire in whole_channels(role.program)}
-    logged = {role.name for role in after.deployment.roles if log_prefixes(role.program)}
-    sharded = logged if spec.shards > 1 else set()
-    intent = AuthorIntent(programs, unwritten, spec.mechanism, whole, sharded)
+    intent = AuthorIntent(programs, unwritten, spec.mechanism, whole)
     return replace(cluster, original=OriginalCluster(before, after, promises, intent), plain=plain)

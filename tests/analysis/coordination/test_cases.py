@@ -65,9 +65,7 @@ class Answers:
         """Return the rules by which a message changes tables, and whether they may fail."""
         effects = MessageEffects(self.program, frozenset(c.name for c in self.channels))
         return listed(
-            rule.name
-            + " guarded" * effects.is_guarded(rule)
-            + " certain" * effects.holds_for_every_message(rule)
+            rule.name + " guarded" * effects.is_guarded(rule)
             for rule in effects.writes_after(entry)
         )
 

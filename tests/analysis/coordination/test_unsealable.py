@@ -46,6 +46,6 @@ def test_no_stream_ends_if_a_clock_decides_what_is_sent() -> None:
 def test_a_question_that_must_wait_is_refused_if_nothing_else_can_be_sealed() -> None:
     start = cluster("total(k, count()) <= a(_, k, _)", "put(k, v) & drop(k, v)")
     points = [point for point in start.report.unguarded if point.rule == "total_1"]
-    step = insert_seals(start.deployed, start.inference, start.report, points)
+    step = insert_seals(start.deployed, start.inference, points)
     assert not step.insertions
     assert ["may miss rows" in refusal.why for refusal in step.refusals] == [True]

@@ -75,7 +75,7 @@ def test_a_proved_program_gets_nothing_and_runs_without_a_warning(written, capsy
     )
     assert run(["coordinate", target, "--format", "json"]) == 0
     plan = json.loads(capsys.readouterr().out)
-    assert not (plan["needless"] or plan["insertions"] or plan["not_proved"])
+    assert not (plan["insertions"] or plan["not_proved"])
 
 
 @pytest.mark.slow(quick=1)

@@ -23,10 +23,7 @@ class AuthorIntent:
         unwritten: UnwrittenLines = (),
         forced: str = "",
         whole_wires: Set[str] = frozenset(),
-        sharded_roles: Set[str] = frozenset(),
     ) -> None:
-        self.sharded_roles = sharded_roles
-        """The roles that have logs because `--shards` asks for them, whatever their lines say."""
         self.whole_wires = whole_wires
         """The channels of which the plan says that the rows of one message take one tick."""
         self.forced = forced
