@@ -32,7 +32,12 @@ from bloomish.runtime.node.replica.recorded_choices import (
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup_files import copy_store, is_backup, suppress_marker_warning
 from bloomish.runtime.operate.cluster_choices import add_choices, version_for_import
-from bloomish.runtime.operate.import_checks import SpooledLines, add_replica_name, require_own_rows
+from bloomish.runtime.operate.import_checks import (
+    SpooledLines,
+    add_replica_name,
+    require_deliverable_messages,
+    require_own_rows,
+)
 from bloomish.runtime.operate.migration.seal_conversion import with_converted_seals
 from bloomish.runtime.operate.overwrite_guard import require_replaceable
 from bloomish.runtime.store.errors import StoreError, StoreInUse
@@ -126,6 +131,7 @@ def data(
         with closing(SpooledLines(input_lines(), store.parent)) as lines:
             version = version_for_import(file, store, lines)
             require_own_rows(lines, store, version.program, allow_empty)
+            require_deliverable_messages(lines, version.program, store.stem)
             count = import_rows(
                 store,
                 version.program,

@@ -9,7 +9,7 @@ from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from secrets import token_hex
-from tempfile import TemporaryDirectory
+from tempfile import TemporaryDirectory, gettempdir
 
 import click
 from rich.filesize import decimal
@@ -29,8 +29,6 @@ from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.standalone_store import is_member_store
-from bloomish.runtime.node.replica.node_plan import with_kept_calls
-from bloomish.runtime.node.replica.recorded_choices import recorded_program
 from bloomish.runtime.node.safety_checks.group_0_history import RESTORE_GROUPS
 from bloomish.runtime.node.safety_checks.group_generations import no_backup_fix
 from bloomish.runtime.operate.backup import BackupReplicas, ReplicaGroup, has_one_log
@@ -45,6 +43,7 @@ from bloomish.runtime.operate.cluster_backup import restore_cluster, send_cluste
 from bloomish.runtime.operate.cluster_choices import (
     backup_roles,
     roles_with_choices,
+    with_calls_of_backup,
     with_mode_of_backup,
 )
 from bloomish.runtime.operate.continuous.backup_folder import INDEX, BackupFolder, cluster_of_branch
@@ -56,6 +55,8 @@ from bloomish.runtime.operate.continuous.restore_points import (
     time_text,
 )
 from bloomish.runtime.operate.group_rebuild import GroupRebuild, rebuild_group, send_rebuilt_group
+from bloomish.runtime.operate.migration.restored_stores import migrate_restored, other_mode
+from bloomish.runtime.operate.replica_stores import temporary_restore_folder
 from bloomish.runtime.operate.restore import restore_groups
 from bloomish.runtime.operate.restore_order import RefusedLoss, RestoreOrder
 from bloomish.runtime.operate.running_groups import require_stopped_groups
@@ -64,6 +65,7 @@ from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.runtime.store.missing_commits import missing_file_suffixes
 from bloomish.runtime.store.upgrade import saved_note
 from bloomish.targets.roles_and_nodes import target_roles
+from bloomish.targets.target_spec import TargetSpec
 
 TIMEOUT = 600.0
 """Seconds that replicas may take to start, and to load their stores."""
@@ -233,6 +235,8 @@ def restore(
 
     With --send, the nodes get ten minutes to start and to load their stores, or else --timeout.
 
+    If the cluster file states another mode than the backup has, the new stores are migrated.
+
     A backup of all nodes needs a cluster file with the same nodes. Each of them may be `replicated`
     or not, whatever it was before.
 
@@ -276,8 +280,8 @@ def restore(
     # The other files of a store lie beside the file that a link leads to.
     source = _backup_to_restore(resolve_links(backup), until, before)
     copy = source if isinstance(source, Path) else source.folder.require_file(source.copy)
-    file = with_mode_of_backup(ClusterFile.read(cluster_file), copy)
-    file = with_kept_calls(file, recorded_program(copy))
+    file = with_calls_of_backup(with_mode_of_backup(ClusterFile.read(cluster_file), copy), copy)
+    old = other_mode(file.spec, copy)
     others = [
         _backup_to_restore(path, until if path.is_dir() else None, None)
         for path in map(resolve_links, other_stores)
@@ -302,7 +306,13 @@ def restore(
             raise BloomishError(
                 f"{source} has the stores of all nodes, and no tasks", fix="leave out `--new-salt`"
             )
-        return _restore_all_nodes(source, file, data, dry_run)
+        if old:
+            return _restore_and_migrate(order(()), old, file, data)
+        return _restore_all_nodes(source, file, data, dry_run, [source])
+    if old and has_one_log(stored := backup_roles(copy, replace(file, spec=old))):
+        return _restore_and_migrate(
+            order(BackupReplicas.from_roles(stored).groups), old, file, data
+        )
     # Nodes that wait for their stores run the plan of a new cluster.
     stored = roles_with_choices(file, StoredPlan()) if send else backup_roles(copy, file)
     declared = stored if has_one_log(stored) else roles_with_choices(file, StoredPlan())
@@ -436,7 +446,37 @@ def _print_torn_commits(torn: Sequence[StuckCommit]) -> None:
         report(escape_control_characters(line), **fields)
 
 
-def _restore_all_nodes(backup: Path, file: ClusterFile, data: str | None, dry_run: bool) -> int:
+def _restore_and_migrate(
+    order: RestoreOrder, old: TargetSpec, file: ClusterFile, data: str | None
+) -> int:
+    """Restore a backup with its `old` mode in a temporary folder, and migrate these stores.
+
+    For a backup of all nodes, the order has no groups.
+    """
+    beside = Path(data.partition("{node}")[0] if data else gettempdir())
+    with temporary_restore_folder(beside) as temporary:
+        folder = temporary / "restored"
+        try:
+            if names := [name for group in order.groups for name in group.names]:
+                stores = {name: folder / f"{name}.sqlite" for name in names}
+                restore_groups(replace(order, dry_run=False, warn=print_warning), stores)
+            else:
+                declared = target_roles(load_target(file.spec), tuple(file.nodes))
+                restore_cluster(order.files[0], declared, str(folder), order.progress)
+        except StoreError as fault:
+            raise BloomishError(str(fault)) from fault
+        remark("the backup has another mode than the cluster file, so its stores are migrated")
+        new = migrate_restored(file, old, folder, node_timeout(TIMEOUT), print_warning)
+        return _restore_all_nodes(new, file, data, order.dry_run, order.sources)
+
+
+def _restore_all_nodes(
+    backup: Path,
+    file: ClusterFile,
+    data: str | None,
+    dry_run: bool,
+    sources: Sequence[Path | RestorePoint],
+) -> int:
     declared = target_roles(load_target(file.spec), tuple(file.nodes))
     try:
         with ProgressLine() as line:
@@ -450,7 +490,7 @@ def _restore_all_nodes(backup: Path, file: ClusterFile, data: str | None, dry_ru
         raise BloomishError(str(fault)) from fault
     for name, folder in () if dry_run else restored.folders.items():
         _report_folder(name, folder)
-    _report_state([backup], dry_run)
+    _report_state(sources, dry_run)
     _report_new_cluster(restored.identity, dry_run)
     for name in restored.absent:
         print_warning(

@@ -25,6 +25,7 @@ For `runtime/node/`:
 - `copied_tables.py`: warns of the tables that releases up to 0.6.0 copied between nodes.
 - `window_plans.py`: finds the waits of releases 0.7 and 0.8.
 - `unrecorded_plans.py`: runs the rules of a store that has no record of its plan.
+- `kept_calls.py`: finds the services that keep their free calls without the word `offline`.
 - `seal_plans.py`: runs the stored rules if today's plan has other seals.
 - `store_choices.py`: what stores up to release 0.11 have not noted about their plans.
 - `export_plans.py`: finds a plan with the tables of an old export or backup.

@@ -17,7 +17,7 @@ from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.cluster_mode import with_mode_of_node
-from bloomish.runtime.node.replica.node_plan import load_node_program
+from bloomish.runtime.node.replica.node_plan import load_for_start
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.startup import NodeOptions, run_until_stopped
 from bloomish.runtime.node.step.event_loop import EventLoop
@@ -51,7 +51,7 @@ class JoinedNode(RemoteNode):
         self._file = await with_mode_of_node(self._file, self._name, options.data)
         # Load the program in this thread, because the user's file may set signal handlers, or this
         # thread may be in the middle of importing it.
-        program = self._load_program(options)
+        program = await self._load_program(options)
         if (group := program[0].node_of_process(self._name)) != self._name:
             raise BloomishError(
                 f"{self._name} is a member of the group {group}, which may run its node elsewhere",
@@ -73,8 +73,8 @@ class JoinedNode(RemoteNode):
             await self._stop(running)
             raise
 
-    def _load_program(self, options: NodeOptions) -> tuple[Roles, Version]:
-        return load_node_program(self._file, self._name, options.data)
+    async def _load_program(self, options: NodeOptions) -> tuple[Roles, Version]:
+        return await load_for_start(self._file, self._name, options.data)
 
     async def _stop(self, running: asyncio.Future[str]) -> None:
         """Stop the node, and free its thread and its address even if this task is cancelled."""

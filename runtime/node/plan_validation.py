@@ -32,6 +32,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.cluster_mode import mode_of_peers
 from bloomish.runtime.node.replica.plan_record import recorded_plan, source_digest
+from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.replica.recorded_choices import recorded_gaps
 from bloomish.runtime.store.upgrade import saved_note
 from bloomish.targets.program_loading import Target
@@ -91,12 +92,13 @@ def require_complete_plan(target: Target, needer: str, gaps: Iterable[str] | Non
 
 
 async def require_plan_or_cluster(
-    file: ClusterFile, name: str, data: Path | None, declared: Roles, gaps: Sequence[str]
+    file: ClusterFile, name: str, data: Path | None, declared: Roles, newest: Version
 ) -> None:
     """Raise if a node would begin a new cluster, or take an edit, with a plan that is not complete.
 
-    `gaps` are those of the plan that the node would run.  An edit may keep the stored ones.
+    The node would run `newest`.  An edit may keep the stored gaps.
     """
+    gaps: Sequence[str] = newest.gaps or ()
     if data and saved_note(store := data / f"{name}.sqlite", "format"):
         target = declared.target
         record = recorded_plan(store) if target.spec.coordinate else None
@@ -104,7 +106,8 @@ async def require_plan_or_cluster(
             known = (*plan_gaps(record.warnings), *(recorded_gaps(store) or ()))
             if record.has_own_rules or not record.kept.has_only_names:
                 gaps = [*filterfalse(is_question, gaps)]  # old data has answered them
-            require_complete_plan(target, "an edit", added_gaps(known, gaps))
+            require = require_no_gap if newest.is_rehearsed else require_complete_plan
+            require(target, "an edit", added_gaps(known, gaps))
         return
     if IS_LAUNCHED in os.environ:
         return

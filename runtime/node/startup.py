@@ -81,7 +81,12 @@ from bloomish.runtime.node.replica.log_discovery import (
     needs_founding,
 )
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
-from bloomish.runtime.node.replica.node_plan import load_node_program, load_with_kept_calls, replay
+from bloomish.runtime.node.replica.node_plan import (
+    load_for_start,
+    load_node_program,
+    load_with_kept_calls,
+    replay,
+)
 from bloomish.runtime.node.replica.peer_requests import context_before_start
 from bloomish.runtime.node.replica.plan_record import record_plan
 from bloomish.runtime.node.replica.program_versions import (
@@ -304,9 +309,8 @@ def make_node(
             asks = is_empty and disk is None and not options.has_cluster_plan
             planned = hosted_program(version, newest.hosted) if newest.hosted else version
             planned = replace(planned, kept=newest.kept, seals=newest.seals)
-            coming = None if newest.hosted else newest
             context.greeter = PlanHandshake(
-                context, greetings, planned, asks, coming, file.has_default_mode
+                context, greetings, planned, asks, newest, file.has_default_mode
             )
     node = Node(
         _with_stopped_timers(program) if options.is_drained else program,
@@ -582,9 +586,9 @@ async def run_until_stopped(
     begins.  The caller may have loaded the `program` already.
     """
     # Load the program only once, because somebody may replace its files while the node runs.
-    declared, newest = program or load_node_program(file, name, options.data)
+    declared, newest = program or await load_for_start(file, name, options.data)
     if not options.has_cluster_plan:
-        await require_plan_or_cluster(file, name, options.data, declared, newest.gaps or ())
+        await require_plan_or_cluster(file, name, options.data, declared, newest)
         warn_of_gaps(name, newest.gaps or ())
         for line in mechanism_lines([(newest.hosted or newest).program]):
             logging.getLogger("bloomish.coordination").info("%s", line)
@@ -631,14 +635,11 @@ async def run_until_stopped(
             require_no_group(options.data, name, declared.process_names)
     own_store = options.data and options.data / f"{name}.sqlite"
     errors = [] if options.is_drained else tolerated_errors(declared, role, own_store)
-    kept_versions: dict[str, tuple[Roles, Version]] = {}
+    load_kept = cache(partial(load_with_kept_calls, file, name, newest))
 
-    @cache
     def can_load(version: str) -> bool:
-        found = load_with_kept_calls(file, name, newest) if version != newest.name else None
-        if found and found[1].name == version:
-            kept_versions[version] = found
-        return version in kept_versions
+        kept = load_kept() if version != newest.name else None
+        return kept is not None and kept[1].name == version
 
     handover = UpgradeHandover()
     stopped = asyncio.Event()
@@ -718,9 +719,9 @@ async def run_until_stopped(
             )
             if not goes_on:
                 return node.stopped or ""
-            if node.next_version in kept_versions:
+            if can_load(node.next_version):
                 node.log.info("this replica keeps the free calls of its service, like the others")
-                program = kept_versions[node.next_version]
+                program = load_kept()
                 break
             node.log.info("all replicas switch to another version of the program")
             options = replace(options, version=node.next_version)

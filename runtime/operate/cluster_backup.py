@@ -48,6 +48,7 @@ from bloomish.runtime.operate.backup import fetch_all_copies, run_in_thread
 from bloomish.runtime.operate.backup_files import (
     MODE,
     NODES,
+    copy_store,
     open_backup,
     suppress_marker_warning,
     temporary_backup_folder,
@@ -344,7 +345,13 @@ def send_cluster_backup(
 
 
 def _unpack_stores(backup: Path, declared: Roles, folder: Path) -> Iterator[Path]:
-    """Yield a copy of each store.  Raise BloomishError unless they fit the nodes of a cluster."""
+    """Yield a copy of each store.  Raise BloomishError unless they fit the nodes of a cluster.
+
+    `backup` may also be a folder with the migrated stores of a backup.
+    """
+    if backup.is_dir():
+        yield from (copy_store(store, folder, store.stem) for store in backup.glob("*.sqlite"))
+        return
     try:
         with ZipFile(backup) as archive:
             about = json.loads(archive.read(NODES))

@@ -29,6 +29,11 @@ from bloomish.earlier_releases.export_plans import (
     is_planned_alone,
     with_split_messages,
 )
+from bloomish.earlier_releases.kept_calls import (
+    add_kept_calls,
+    with_exported_calls,
+    with_kept_calls,
+)
 from bloomish.earlier_releases.store_choices import NUMBERED
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.pipe_collection_names import PIPES
@@ -40,12 +45,13 @@ from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.adopted_plan import node_version
 from bloomish.runtime.node.replica.cluster_mode import mode_of_stores, with_mode
 from bloomish.runtime.node.replica.inserted_mechanisms import dropped_coordination
-from bloomish.runtime.node.replica.node_plan import load_node_program, replay, with_kept_calls
+from bloomish.runtime.node.replica.node_plan import load_node_program, replay
 from bloomish.runtime.node.replica.plan_record import PLAN, PlanRecord, recorded_plan
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.replica.recorded_choices import (
     load_if_choices_differ,
     recorded_choices,
+    recorded_program,
     recorded_rules,
     stored_names,
 )
@@ -55,9 +61,10 @@ from bloomish.runtime.operate.backup import has_one_log
 from bloomish.runtime.operate.backup_files import MODE, NODES, SQLITE, is_archive
 from bloomish.runtime.operate.cluster.node_timeouts import node_timeout
 from bloomish.runtime.operate.cluster.status_polling import STATUS_TIMEOUT, as_operator
-from bloomish.runtime.store.upgrade import CHOICES, saved_program
+from bloomish.runtime.store.upgrade import CHOICES, peek_note, saved_program
 from bloomish.targets.program_loading import Target, load
 from bloomish.targets.roles_and_nodes import Roles, target_roles
+from bloomish.targets.target_spec import TargetSpec
 
 _LINE_START = '{"table": "'
 
@@ -113,12 +120,32 @@ async def running_choices(file: ClusterFile) -> StoredPlan:
 
 def with_mode_of_backup(file: ClusterFile, backup: Path) -> ClusterFile:
     """Return a file with the mode of the nodes that have written a backup or a store."""
-    if not (new := with_mode(file)).has_default_mode or not backup.is_file():
+    if not (new := with_mode(file)).has_default_mode:
         return new
-    with suppress(BloomishError):  # whoever opens the file next says what is wrong with it
-        found = mode_of_stores([backup]) if _is_store(backup) else _mode_of_archive(backup)
-        return file if found is False else new
-    return new
+    found = mode_of_backup(new.spec, backup)
+    return file if found and not found.coordinate else new
+
+
+def with_calls_of_backup(file: ClusterFile, backup: Path) -> ClusterFile:
+    """Return a file whose service keeps the free calls of a backup, a store or an export."""
+    if _is_store(backup) or is_archive(backup):
+        return replace(file, spec=with_kept_calls(file.spec, recorded_program(backup)))
+    spec = with_exported_calls(file.spec, load(file.spec.text), file_lines(backup))
+    return replace(file, spec=spec)
+
+
+def mode_of_backup(spec: TargetSpec, backup: Path) -> TargetSpec | None:
+    """Return a spec with the mode of a backup, a store or an export, as far as that tells it."""
+    with suppress(BloomishError, OSError):  # whoever opens the file next says what is wrong with it
+        if _is_store(backup):
+            return _mode_of_store(spec, backup)
+        if is_archive(backup):
+            return _mode_of_archive(spec, backup)
+        first = (value for _, value, _ in json_records(enumerate(file_lines(backup), 1)))
+        if isinstance(entry := next(first, None), dict) and PLAN in entry:
+            with suppress(ValueError):
+                return PlanRecord.from_data(entry[PLAN]).mode(spec)
+    return None
 
 
 def _is_store(backup: Path) -> bool:
@@ -126,16 +153,23 @@ def _is_store(backup: Path) -> bool:
         return content.read(len(SQLITE)) == SQLITE
 
 
-def _mode_of_archive(backup: Path) -> bool | None:
-    """Return the mode that an archive notes, or else that of its smallest store."""
-    # An export is no archive, and tells no mode.
+def _mode_of_store(spec: TargetSpec, store: Path, noted: bool | None = None) -> TargetSpec | None:
+    """Return a spec with the mode of a store.  `noted` is what its archive says, if anything."""
+    if (is_coordinated := mode_of_stores([store]) if noted is None else noted) is None:
+        return None
+    with suppress(ValueError):
+        return PlanRecord.from_data(json.loads(peek_note(store, PLAN))).mode(spec)
+    return replace(spec, coordinate=True) if is_coordinated else TargetSpec(spec.text)
+
+
+def _mode_of_archive(spec: TargetSpec, backup: Path) -> TargetSpec | None:
+    """Return a spec with the mode of an archive, as its smallest store shows it."""
     with suppress(BadZipFile, EOFError, ValueError), ZipFile(backup) as archive:
-        if NODES in archive.namelist() and MODE in (about := json.loads(archive.read(NODES))):
-            return bool(about[MODE])
+        about = json.loads(archive.read(NODES)) if NODES in archive.namelist() else {}
         stores = (one for one in archive.infolist() if one.filename.endswith(".sqlite"))
         with TemporaryDirectory() as folder:
             smallest = min(stores, key=lambda one: one.file_size)
-            return mode_of_stores([Path(archive.extract(smallest, folder))])
+            return _mode_of_store(spec, Path(archive.extract(smallest, folder)), about.get(MODE))
     return None
 
 
@@ -188,7 +222,7 @@ def add_choices(lines: Iterable[str], store: Path) -> Iterator[str]:
         plan[CHOICES] = choices | {JOINED: True} if is_planned_alone(store) else choices
     marked = {table.name for table in TABLES}
     done = {PIPES}
-    for number, line in enumerate(lines):
+    for number, line in enumerate(add_kept_calls(lines, saved_program(store))):
         path, dot, _ = line.removeprefix(_LINE_START).partition('"')[0].partition(".")
         is_inserted = (dot or path in marked) and path not in done
         if plan and (is_inserted or (PLAN in plan and number == 0)):
@@ -269,7 +303,9 @@ def version_for_import(file: ClusterFile, store: Path, lines: Iterable[str]) -> 
     node = store.stem
     file = with_mode(file, mode_of_stores([store]), plain := load(file.spec.text))
     if not _is_planned(file, plain):
-        return _alone(load_node_program(with_kept_calls(file, saved_program(store)), node)[1])
+        spec = with_kept_calls(file.spec, saved := saved_program(store))
+        spec = spec if saved else with_exported_calls(spec, plain, lines)
+        return _alone(load_node_program(replace(file, spec=spec), node)[1])
     export = Export.read(lines, file)
     if saved_program(store):
         with suppress(BloomishError):  # the import may be what makes the store fit

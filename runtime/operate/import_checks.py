@@ -16,15 +16,20 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import IO, Any
 
+from msgpack import UnpackException
+
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.json import decode_value
 from bloomish.ir.service_structure import SERVING
 from bloomish.programs.log.interface import APPLIED, CONFIGURATION, DISK, OWN_TO_A_DISK, RESERVED
 from bloomish.runtime.input.record_splitting import json_records
+from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows
+from bloomish.runtime.node.replica.inserted_mechanisms import stored_mechanisms
 from bloomish.runtime.node.replica.log_discovery import log_prefixes, membership_inputs
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
-from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.node.step.durable_delivery import OUTBOX, TABLES
+from bloomish.runtime.store.errors import OTHER_PLAN, StoreError
 from bloomish.runtime.store.export_import import export_rows
 from bloomish.runtime.store.upgrade import saved_program
 
@@ -133,6 +138,24 @@ def require_own_rows(
             "an export",
             fix="export again.  To replace the whole store by these rows, add `--allow-empty`",
         )
+
+
+def require_deliverable_messages(lines: Iterable[str], program: ir.Program, node: str) -> None:
+    """Raise BloomishError if messages wait for a channel whose rows now go through a log."""
+    heads = {rule.head for rule in program.rules if rule.op == "<~"}
+    sent = {one.wire for one in program.collections if one.name in heads}
+    replaced = stored_mechanisms(program, node).commands - sent
+    for entry in _count_entries(lines, [OUTBOX.name])[0] if replaced else ():
+        wires: list[str] = []
+        with suppress(LookupError, TypeError, ValueError, UnpackException):  # the import tells
+            if isinstance(packed := decode_value(entry["row"]["rows"]), bytes):
+                wires = channels_in_frame(frame_of_rows("", packed))
+        if stranded := sorted(replaced.intersection(wires)):
+            raise BloomishError(
+                f"{node} has rows on their way in {', '.join(stranded)}, which this plan sends "
+                "through a log. So they would never arrive",
+                fix=OTHER_PLAN,
+            )
 
 
 def _count_entries(

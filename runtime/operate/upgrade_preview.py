@@ -25,7 +25,7 @@ from bloomish.analysis.load_with_coordination import (
     unaccepted_gaps,
 )
 from bloomish.analysis.plan_gaps import added_gaps, plan_gaps
-from bloomish.analysis.services.offline_calls import has_kept_calls
+from bloomish.earlier_releases.kept_calls import with_kept_calls
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.ir.migrations import all_migration_names, new_migrations, retired_migration_names
 from bloomish.ir.operation_signatures import unrecognised_retries
@@ -55,7 +55,6 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     stored_mechanisms,
     transaction_parts,
 )
-from bloomish.runtime.node.replica.node_plan import with_kept_calls
 from bloomish.runtime.node.replica.program_versions import (
     OURS,
     Version,
@@ -246,9 +245,8 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
             if program is None:
                 raise BloomishError(f"{old} is damaged, or too old to name its program")
             node = saved_note(store, "node")
-            if has_kept_calls(program):
-                keeping = with_kept_calls(ClusterFile(target, {}), program)
-                new = _versions_of(load_target(keeping.spec))
+            if (keeping := with_kept_calls(target, program)) != target:
+                new = _versions_of(load_target(keeping))
             version = _successor_version(role_name(node), new, old)
             noted = recorded_choices(store) | stored_names(copy)
             version = _compare_mechanisms(

@@ -10,6 +10,10 @@ MIGRATE = (
     "stop all nodes, run `bloomish migrate --data DIR --to NEW`, and start them with the new data "
     "folder. That gives the cluster the plan of a new one"
 )
+OTHER_PLAN = (
+    "import or restore the whole data with the program and the mode that wrote it. Then make your "
+    f"change, and if it needs another plan, {MIGRATE}"
+)
 KNOWN_FAULT = "has a plan with a known fault: "
 """Begins the remark about a stored plan that only `MIGRATE` repairs."""
 

@@ -9,6 +9,7 @@ must import its own export.  Only the key of a service's secrets stays in the st
 """
 
 import json
+import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, nullcontext
@@ -39,6 +40,7 @@ from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.record_splitting import json_records
+from bloomish.runtime.store.errors import OTHER_PLAN
 from bloomish.runtime.store.migration_history import misreading_reasons
 from bloomish.runtime.store.migrations import Tables
 from bloomish.runtime.store.schema_compatibility import initial_rows
@@ -56,6 +58,8 @@ from bloomish.targets.python_reference_lookup import find_externals
 
 RIGHTS = f"{SERVING}.rights"
 LAST_EDIT = f"{SERVING}.last_edit"
+_INSERTED = re.compile(r"(order|turn|serial|commit|seal|voice)([\d_]\w*)?\.")
+"""Matches the tables of the mechanisms that a plan inserts."""
 _ANY_TEXT = "surrogatepass"
 
 
@@ -286,6 +290,12 @@ def _parse_export(
             digests[name].add(str(digest))
         if name not in tables and name in FEATURE_TABLES and name != PENDING_CALLS:
             continue  # an export may have these tables although the service lacks their feature
+        if name not in tables and (name == PENDING_CALLS or _INSERTED.match(name)):
+            raise BadRows(
+                f"line {number}: {name} belongs to another plan. Without the tables of that plan, "
+                "acknowledged rows may be lost",
+                fix=OTHER_PLAN,
+            )
         if name not in tables:
             raise BadRows(
                 f"line {number}: the program has no durable table {name!r}; it has: "

@@ -7,7 +7,7 @@ from contextlib import redirect_stdout
 
 import pytest
 
-from bloomish import BloomishError
+from bloomish import BloomishError, RowsRejected
 from bloomish.analysis.coordination.editing.steps import steps_of
 from bloomish.analysis.load_with_coordination import has_applied_saved_plan, load_target
 from bloomish.cli.main import run
@@ -159,6 +159,32 @@ def test_another_reader_misses_no_row(has_file, tmp_path):
         status, said = site.run("status")
         assert status == 4 and said.count("known fault") == said.count("`bloomish migrate ") == 2
         assert not any(node.status()["why_not_ready"] for node in nodes.values())
+
+
+@pytest.mark.parametrize("way", ["update", "migrate", "restore", "import"])
+def test_an_insert_after_an_earlier_end_raises(way, tmp_path, monkeypatch):
+    with other_reader.site(tmp_path) as site:
+        site.start(*NAMES)
+        site.nodes["web-0"].insert("seal.end", [(1,)])
+        has_rows(site.nodes["server-0"], "results", [(1, 2)])
+        status, said = site.run("backup", backup := tmp_path / "all.backup")
+        assert status == 0, said
+        site.stop(*NAMES)
+        if way == "migrate":
+            migrate(site)
+        elif way == "import":
+            export(site)
+            import_exports(site, monkeypatch)
+        elif way == "restore":
+            for name in NAMES:
+                shutil.rmtree(site.folder / name)
+            assert site.run("restore", backup, "--data", site.folder / "{node}")[0] == 0
+        site.start(*NAMES)
+        with pytest.raises(RowsRejected) as raised:
+            site.nodes["web-0"].insert("vote", [(1, 5), (2, 6)])
+        assert [row for row, _ in raised.value.rows] == [(1, 5)]
+        site.nodes["web-0"].insert("seal.end", [(2,)])
+        has_rows(site.nodes["server-0"], "results", [(1, 2), (2, 1)])
 
 
 def test_the_old_plan_file_of_a_new_cluster_gets_new_seals(tmp_path):

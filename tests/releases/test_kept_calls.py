@@ -1,16 +1,23 @@
 """A service of 0.11.0 keeps its free calls, until an edit says which of them stay."""
 
+import io
+import re
 import shutil
+from contextlib import redirect_stdout
 from functools import partial
 
 import pytest
 
 from bloomish import BloomishError, NodeUnavailable
 from bloomish.cli.main import run
+from bloomish.earlier_releases.kept_calls import KEPT
+from bloomish.ir.service_structure import PENDING_CALLS
 from bloomish.runtime.node.startup import NodeOptions
+from bloomish.runtime.store.upgrade import saved_program
 from tests.operations.cashbook import until
 from tests.releases.old_folders import recorded_cluster
 from tests.releases.test_repaired_plans import runs_new_rules
+from tests.runtime.operate.edits.sites import site_of
 
 pytestmark = pytest.mark.slow
 SERVICE = """
@@ -77,6 +84,60 @@ def test_an_unchanged_service_answers_alone_after_a_restore(tmp_path, monkeypatc
         assert status == 0, said
         site.start(*() if sends else NODES)
         assert deposit_alone(site, "bank-2") == 6
+
+
+def export(site, name, is_old):
+    """Return the export of a replica, and delete its store.  Release 0.11.0 wrote no `KEPT`."""
+    with redirect_stdout(rows := io.StringIO()):
+        assert run(["data", "export", str(site.folder / name / f"{name}.sqlite")]) == 0
+    shutil.rmtree(site.folder / name)
+    assert KEPT in rows.getvalue()
+    return re.sub(f', "{KEPT}": "\\w*"', "", rows.getvalue()) if is_old else rows.getvalue()
+
+
+def import_all(site, monkeypatch, exports):
+    for name, text in exports.items():
+        monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(text.encode())))
+        status, said = site.run("data", "import", site.folder / name / f"{name}.sqlite")
+        assert status == 0, said
+
+
+@pytest.mark.sample("import-old", "restore-new")
+@pytest.mark.parametrize("is_old", [True, False], ids=["old", "new"])
+@pytest.mark.parametrize("way", ["import", "restore"])
+def test_an_export_keeps_the_free_calls(way, is_old, tmp_path, monkeypatch):
+    with deposits.site(tmp_path) as site:
+        start_all(site)
+        assert deposit_alone(site, "bank-2") == 6
+        site.stop("bank-2")
+        exports = {name: export(site, name, is_old) for name in NODES}
+        assert PENDING_CALLS in exports["bank-2"]
+        if way == "import":
+            import_all(site, monkeypatch, exports)
+        else:
+            (path := tmp_path / "bank.jsonl").write_text(exports["bank-2"])
+            status, said = site.run("restore", path, "--data", site.folder / "{node}")
+            assert status == 0 and "lacks 1 free call" in said
+        site.start(*NODES)
+        balance = 6 if way == "import" else 5
+        until(lambda: site.rows("balance", "bank-0") == [("ada", balance)])
+        assert deposit_alone(site, "bank-0") == balance + 1
+
+
+def test_an_export_keeps_no_call_whose_word_an_edit_has_removed(tmp_path, monkeypatch):
+    (offline := tmp_path / "offline.py").write_text(
+        SERVICE.replace("Service", "Service, offline=True")
+    )
+    (ordered := tmp_path / "ordered.py").write_text(SERVICE)
+    with site_of(tmp_path, str(offline), "bank-0") as site:
+        site.nodes["bank-0"].ask("deposit", "ada", 5)
+        site.nodes["bank-0"].decided()
+        until(lambda: not site.rows(PENDING_CALLS))
+        site.stop("bank-0")
+        exports = {"bank-0": export(site, "bank-0", is_old=False)}
+        site.install(str(ordered))
+        import_all(site, monkeypatch, exports)
+    assert not saved_program(tmp_path / "bank-0" / "bank-0.sqlite").service.free
 
 
 def test_the_first_edit_must_choose(tmp_path, capsys):

@@ -54,5 +54,6 @@ Upgrades:
 - `stored_plan.py`: keeps the coordination that the store was written with.
 - `stored_rules.py`: finds the rules of a node in its store, or in that of a member of its group.
 - `recorded_choices.py`: records the choices of a plan in the store, for backups and exports.
+- `planned_edits.py`: lets a node take the plan of an edit from a running node.
 - `adopted_plan.py`: plans a node with an empty disk with the choices of its peers.
 """

@@ -5,11 +5,13 @@
 | has the record of this source | the recorded steps, or the stored rules if these no longer fit |
 | is older than records | the stored rules, unless the source was edited |
 | has another record, or none | a new plan that keeps the stored coordination, or the stored rules |
+| needs an edit that a peer has planned | that plan, if it keeps the stored coordination |
 | is missing | the plan of a new cluster, unless its peers run another: see `adopted_plan.py` |
 """
 
 import logging
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -22,7 +24,7 @@ from bloomish.analysis.load_with_coordination import (
     split_faults,
 )
 from bloomish.analysis.plan_gaps import plan_gaps
-from bloomish.analysis.services.offline_calls import has_kept_calls
+from bloomish.earlier_releases.kept_calls import with_kept_calls
 from bloomish.earlier_releases.seal_plans import with_stored_seals
 from bloomish.earlier_releases.unrecorded_plans import with_unrecorded_plan
 from bloomish.earlier_releases.window_plans import with_stored_windows
@@ -38,12 +40,14 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
     seal_wiring,
     transaction_parts,
 )
-from bloomish.runtime.node.replica.plan_record import PLAN, PlanRecord, recorded_plan
+from bloomish.runtime.node.replica.plan_record import PlanRecord, recorded_plan, source_digest
+from bloomish.runtime.node.replica.planned_edits import fetch_planned_edit
 from bloomish.runtime.node.replica.program_versions import Version, planned_version
 from bloomish.runtime.node.replica.recorded_choices import stored_names, with_stored_names
 from bloomish.runtime.node.replica.stored_plan import with_stored_plan
 from bloomish.runtime.node.replica.stored_rules import find_stored_rules, own_rules
 from bloomish.runtime.store.errors import MIGRATE, StoreError
+from bloomish.runtime.store.sqlite_database import PROGRAM
 from bloomish.runtime.store.upgrade import saved_note, saved_program
 from bloomish.runtime.store.window_compatibility import has_same_windows
 from bloomish.targets.program_loading import Target, load
@@ -60,25 +64,54 @@ def load_node_program(
 
     For a member of a group, the program is the storage program.
     """
+    with _reporting_store_errors():
+        record = _own_record(file, name, data)
+        return _replay_unchanged(record, file, name, data) or _load_changed(file, name, data)
+
+
+async def load_for_start(file: ClusterFile, name: str, data: Path | None) -> tuple[Roles, Version]:
+    """Return the same as `load_node_program`, but prefer the plan that a peer has for an edit."""
+    with _reporting_store_errors():
+        record = _own_record(file, name, data)
+        if unchanged := _replay_unchanged(record, file, name, data):
+            return unchanged
+        is_edit = record is not None and record.source != source_digest(load(file.spec.text))
+        told = await fetch_planned_edit(file, name) if is_edit else None
+        declared, version = _load_changed(file, name, data, told)
+        return declared, replace(version, is_edit=is_edit)
+
+
+@contextmanager
+def _reporting_store_errors() -> Iterator[None]:
     try:
-        if data and not saved_note(path := data / f"{name}.sqlite", PLAN):
-            file = with_kept_calls(file, saved_program(path))
-        data = data if file.spec.coordinate else None
-        record = data and recorded_plan(path := data / f"{name}.sqlite")
-        if record and record.is_for(plain := load(file.spec.text), file.spec):
-            return replay(record, plain, file, name, path)
-        return for_process(*_plan_anew(file, name, data), name)
+        yield
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
 
 
-def with_kept_calls(file: ClusterFile, stored: ir.Program | None) -> ClusterFile:
-    """Return a file whose service keeps the free calls of a stored one, if it has its rules."""
-    return _keeping(file, stored) if stored and has_kept_calls(stored) else file
+def _own_record(file: ClusterFile, name: str, data: Path | None) -> PlanRecord | None:
+    return recorded_plan(data / f"{name}.sqlite") if data and file.spec.coordinate else None
 
 
-def _keeping(file: ClusterFile, service: ir.Program) -> ClusterFile:
-    return replace(file, spec=replace(file.spec, kept_service=service_rules_digest(service)))
+def _replay_unchanged(
+    record: PlanRecord | None, file: ClusterFile, name: str, data: Path | None
+) -> tuple[Roles, Version] | None:
+    if record and data and record.is_for(plain := load(file.spec.text), file.spec):
+        return replay(record, plain, file, name, data / f"{name}.sqlite")
+    return None
+
+
+def _load_changed(
+    file: ClusterFile, name: str, data: Path | None, told: PlanRecord | None = None
+) -> tuple[Roles, Version]:
+    """Return what a process runs if its store has no record of its source."""
+    planned = _plan_anew(file, name, data if file.spec.coordinate else None, told)
+    declared, version = for_process(*planned, name)
+    store = data / f"{name}.sqlite" if data and version.program.service else None
+    if store and saved_note(store, PROGRAM) != version.text:
+        if (spec := with_kept_calls(file.spec, saved_program(store))) != file.spec:
+            return load_node_program(replace(file, spec=spec), name)
+    return declared, version
 
 
 def load_with_kept_calls(
@@ -89,8 +122,9 @@ def load_with_kept_calls(
     A replica with an empty disk learns only from its log that the others run this version.
     """
     if newest.program.service is not None:
+        spec = replace(file.spec, kept_service=service_rules_digest(newest.program))
         with suppress(BloomishError):  # its files may have been edited since the start
-            return load_node_program(_keeping(file, newest.program), name)
+            return load_node_program(replace(file, spec=spec), name)
     return None
 
 
@@ -132,10 +166,14 @@ def _fits(saved: ir.Program, program: ir.Program) -> bool:
     )
 
 
-def _plan_anew(file: ClusterFile, name: str, data: Path | None) -> tuple[Roles, Version]:
+def _plan_anew(
+    file: ClusterFile, name: str, data: Path | None, told: PlanRecord | None
+) -> tuple[Roles, Version]:
+    """Plan a node with the coordination of its store.  Begin with the plan `told`, if any."""
     refusal = None
+    taken = told and load_with_steps(load(file.spec.text), file.spec, told.steps, told.warnings)
     try:
-        fresh = load_validated_target(load_target(file.spec))
+        fresh = taken or load_validated_target(load_target(file.spec))
     except CannotBeCoordinated as error:  # the store may have a plan all the same
         fresh = load(file.spec.text)
         refusal = error
@@ -147,6 +185,8 @@ def _plan_anew(file: ClusterFile, name: str, data: Path | None) -> tuple[Roles, 
     declared = target_roles(target, tuple(file.nodes))
     parts = transaction_parts(other.program for other in declared.roles)
     version = newest = replace(planned_version(declared, node), cluster_parts=parts, kept=kept)
+    if told and target is taken:
+        version = newest = replace(told.applied_to(version), is_rehearsed=True)
     for role in declared.roles:
         require_replicable(role)
     if faults := "; ".join(split_faults(target)):  # `migrate` would take the plan file, too

@@ -108,6 +108,10 @@ class Version:
     """Whether the program is that of the store, because no plan gives it."""
     seals: str = NEW_SEALS
     """What the node tells its peers about its seals, if it has any.  "" fits all others."""
+    is_edit: bool = field(default=False, compare=False)
+    """Whether the store had the record of another source at this start."""
+    is_rehearsed: bool = field(default=False, compare=False)
+    """Whether the plan comes from a node that has tried it: see `planned_edits.py`."""
 
     @cached_property
     def text(self) -> str:

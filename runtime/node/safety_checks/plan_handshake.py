@@ -49,6 +49,7 @@ from bloomish.runtime.node.replica.inserted_mechanisms import (
 )
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.replica.plan_record import PlanRecord, record_of
+from bloomish.runtime.node.replica.planned_edits import EDIT, edit_text
 from bloomish.runtime.node.replica.program_versions import EARLY_SEALS, NEW_SEALS, Version
 from bloomish.runtime.node.safety_checks.disk_handshake import (
     CHOICES,
@@ -232,14 +233,19 @@ class PlanHandshake:
         self._coordinates = is_first and is_lock_keeper(version.program)
         self._same_locks: set[tuple[str, str]] = set()
         """At the coordinator: each peer that has had its row locks of a commit since it started."""
-        coming = stored_mechanisms((offered or version).program, self._node_of(context.address))
+        self._offered = offered or version
+        switched = version if self._offered.hosted else self._offered
+        coming = stored_mechanisms(switched.program, self._node_of(context.address))
         self._new_commands = {*filter(is_users, coming.commands - self._own.plan.commands)}
         context.choices = self._own.as_data()
 
     @property
     def request_handlers(self) -> dict[str, Callable[..., None]]:
         """The function that answers each request."""
-        return {RECORD: lambda client, request: send_reply(client, request, self._record_text())}
+        return {
+            RECORD: lambda client, request: send_reply(client, request, self._record_text()),
+            EDIT: lambda client, request: send_reply(client, request, edit_text(self._offered)),
+        }
 
     def _record_text(self) -> str:
         return json.dumps(self._record and self._record.as_data())

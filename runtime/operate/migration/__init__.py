@@ -4,6 +4,7 @@ It works on copies, and the new folder appears as a whole.  So a crash leaves on
 
 - `migrate.py`: the steps, from the old stores to the new folder.
 - `rolling.py`: instead of these, one node takes a plan with the same tables and channels in place.
+- `restored_stores.py`: takes these steps for `restore`, if a backup has another mode.
 - `store_copies.py`: copies the stores, also that of a replicated node.
 - `drain.py`: runs the copies until their logs, queues, commits and channels are empty.
 - `held_rows.py`: tells the rows that a mechanism still holds from its bookkeeping.

@@ -154,7 +154,7 @@ class _DrainingNode(JoinedNode):
         super().__init__(file, name, options, listener)
         self._loaded = loaded
 
-    def _load_program(self, options: NodeOptions) -> tuple[Roles, Version]:
+    async def _load_program(self, options: NodeOptions) -> tuple[Roles, Version]:
         return self._loaded
 
     @property

@@ -54,6 +54,8 @@ class Migration:
     """The nodes that have no store."""
     timeout: float
     warn: Callable[[str], None]
+    drops_messages: bool = True
+    """Whether the owner has given up the messages that wait for the `absent` nodes."""
 
     def run(self, dry_run: bool = False) -> dict[Path, int]:
         """Migrate the cluster.  Return how many rows each new store has."""
@@ -129,11 +131,12 @@ class Migration:
     ) -> dict[Path, tuple[Version, Rows]]:
         """Return the rules and rows of each new store.  A group begins with its node's store."""
         stores = {}
+        given_up = {*self.absent} if self.drops_messages else set()
         for role in (role for role in declared.roles if role.nodes):
             require_replicable(role)
             version = node_version(declared, role.nodes[0])
             converted = {
-                name: converted_tables(drained[name], version, {*self.absent}, self.warn)
+                name: converted_tables(drained[name], version, given_up, self.warn)
                 for name in role.nodes
                 if name in drained
             }

@@ -27,7 +27,10 @@ def copy_stores(roles: Roles, data: Path, absent: Set[str], folder: Path) -> dic
             raise BloomishError(f"{name} has the store {store}", fix="leave out `--without`")
     copies = {}
     for node in roles.nodes:
-        if members := roles.groups.get(node):
+        members = roles.groups.get(node, ())
+        if initial := _folder_with_initial_store(node, members, data):
+            copies[node] = _copy(node, initial, folder)
+        elif members:
             present = [member for member in members if member not in absent]
             if 2 * len(present) <= len(members):
                 raise BloomishError(
@@ -38,6 +41,14 @@ def copy_stores(roles: Roles, data: Path, absent: Set[str], folder: Path) -> dic
         elif node not in absent:
             copies[node] = _copy(node, data, folder)
     return copies
+
+
+def _folder_with_initial_store(node: str, members: Sequence[str], data: Path) -> Path | None:
+    """Return where a restore or a migration has put the store of a group that has not begun."""
+    folders = {member: folder_of(data, member) for member in members}
+    if any((folder / f"{member}.sqlite").exists() for member, folder in folders.items()):
+        return None
+    return next((one for one in folders.values() if (one / f"{node}.sqlite").exists()), None)
 
 
 def _copy_of_group(node: str, members: Sequence[str], data: Path, folder: Path) -> Path:

@@ -88,6 +88,26 @@ def tables_that_an_early_release_has_copied(site):
     migrate(site, "with your records ... `bloomish migrate", said)
 
 
+@scenario(LOG)
+def an_export_of_another_mode(site):
+    until(site.has_all_words)
+    site.stop(*site.running)
+    exports = {name: site.run(f"data export {store_of(site, name)}") for name in site.names}
+    site.data = "imported"
+    site.install(UNCOORDINATED)
+    give_as_input(site, exports[site.first])
+    said = site.run(f"data import {store_of(site, site.first)}", status=2)
+    site.install(LOG)
+    for name, rows in exports.items():
+        give_as_input(site, rows)
+        site.run(f"data import {store_of(site, name)}")
+    site.install(UNCOORDINATED)
+    phrase = "the mode that wrote it ... `bloomish migrate"
+    site.follow(phrase, said, DIR="imported/{node}", NEW="new/{node}")
+    site.data = "new"
+    site.start(*site.names)
+
+
 @scenario(LOG, SERVICE)
 def the_export_of_another_replica(site):
     until(site.has_all_words)

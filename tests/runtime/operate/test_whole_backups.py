@@ -194,7 +194,7 @@ def test_a_fifo_channel_loses_nothing_and_the_old_nodes_are_refused(tmp_path, re
     with restored(tmp_path, relay, RELAYS) as site:
         sent = site.rows("sent", "source-0")
         until(lambda: site.rows("got", "sink-0") == sent == site.rows("got", "sink-1"))
-        assert site.run("status")[0] == 0
+        until(lambda: site.run("status")[0] == 0)
         site.stop("sink-1")
         (site.folder / "sink-1").rename(site.folder / "aside")
         (tmp_path / "sink-1").rename(site.folder / "sink-1")

@@ -112,6 +112,31 @@ def test_no_node_plans_an_edit_whose_plan_was_saved(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("is_kept", [False, True], ids=["a new plan", "a kept log"])
+def test_an_edit_is_planned_by_the_first_node_that_takes_it(is_kept, tmp_path, monkeypatch):
+    plan = coordinate.coordinate_deployment
+    source = SOURCE.replace("10 *", "100 *")
+    source = source.replace('"copies"', '"varies"') if is_kept else source
+    planners = (SERVERS[0], "web-0") if is_kept else ("web-0",)  # a kept log serves only one role
+    with later_release(tmp_path, monkeypatch) as site:
+        site.found(*NAMES)
+        (edited := tmp_path / "hundreds.py").write_text(source)
+        set_mode(site, f'{COORDINATED}\nname = "{site.program}"')
+        site.install(str(edited))
+        for name in sorted(NAMES, key=lambda name: name not in planners):
+            site.stop(name)
+            planner = plan if name in planners else coordinate.coordinate_deployment
+            with other_planner(monkeypatch, f"{tmp_path} of {name}", planner):
+                site.found(name)
+        until(lambda: all(runs_new_rules(site.nodes[name]) for name in SERVERS))
+        add(site, 1, 2, 102)
+        assert all(("kept_plan" in node.status()) == is_kept for node in site.nodes.values())
+        site.stop(*NAMES)
+    records = [recorded_plan(tmp_path / name / f"{name}.sqlite") for name in SERVERS]
+    assert records[0].as_data() == records[1].as_data()
+
+
+@pytest.mark.slow
 def test_a_plan_that_is_saved_against_the_cluster_keeps_its_log(tmp_path, monkeypatch, capsys):
     plan = coordinate.coordinate_deployment
     with later_release(tmp_path, monkeypatch) as site:

@@ -45,6 +45,15 @@ def set_mode(site, settings):
     site.install(str(site.program))
 
 
+def set_new_mode(site, settings):
+    """Set a mode, and answer the question that a plan with shards asks."""
+    if "shards" in settings:
+        site.program = site.folder / "unordered.py"
+        line = '\n    assume("unordered", Wire.added)\ncluster ='
+        site.program.write_text(SOURCE.replace("\ncluster =", line))
+    set_mode(site, settings)
+
+
 @contextmanager
 def stopped_site(folder, settings):
     """Yield a stopped cluster with the digit 1 at its servers, and the digit 2 on its way."""
@@ -63,15 +72,18 @@ def files_of(site):
     }
 
 
-@pytest.mark.sample("to a log", "from a log")
-@pytest.mark.parametrize(
+MODES = pytest.mark.parametrize(
     ("old", "new", "logs"),
     [("", COORDINATED, 1), (COORDINATED, "", 0), (COORDINATED, f"{COORDINATED}\nshards = 2", 2)],
     ids=["to a log", "from a log", "to shards"],
 )
+
+
+@pytest.mark.sample("to a log", "from a log")
+@MODES
 def test_a_row_on_its_way_acts_once_in_another_mode(old, new, logs, tmp_path):
     with stopped_site(tmp_path, old) as site:
-        set_mode(site, new)
+        set_new_mode(site, new)
         migrate(site)
         site.found(*NAMES)
         add(site, 1, 3, 123)
