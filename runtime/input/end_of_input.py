@@ -3,8 +3,8 @@
 Some rules can answer only when they know that no more rows will come.  For them a program
 declares an input with `assume("ends", ...)`: a row of it says that one part of the input,
 such as one job, is complete.  `--feed` and the simulator know when they have inserted all
-rows.  `EndOfInput` then returns the rows that say so: one for each part that has occurred,
-for each node that has such an input.  A watermark gets a time far beyond all that have occurred.
+rows.  `EndOfInput` then returns the rows that say so: one for each part that has occurred at
+any node, for each node that has such an input.  A watermark gets a time far beyond all others.
 """
 
 from collections.abc import Iterable, Sequence
@@ -15,7 +15,6 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.checks.watermark_lookup import DeclaredWatermark, declared_watermarks
-from bloomish.ir.seal_ends import is_inserted_end
 from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
 
@@ -100,17 +99,11 @@ class EndOfInput:
     """The (node, end input) pairs that have already received a row."""
     latest: dict[ir.Type, Any] = field(default_factory=dict)
     """The greatest time that has occurred in an input with a watermark, by its type."""
-    ends_foreign_parts: bool = False
-    """Whether a declared end also ends the parts that only the inputs of other nodes name.  An
-    inserted end always does."""
 
     def __post_init__(self) -> None:
         self._end_inputs = {node: end_inputs(program) for node, program in self.programs.items()}
-        ends = (end for own in self._end_inputs.values() for end in own)
-        self._wide_ends = {
-            end
-            for end in ends
-            if is_inserted_end(end.collection) or (self.ends_foreign_parts and not end.watermark)
+        self._part_ends = {
+            end for own in self._end_inputs.values() for end in own if not end.watermark
         }
         self._columns = {
             (node, collection.name): {column.name: column.type for column in collection.columns}
@@ -138,7 +131,7 @@ class EndOfInput:
             elif all(column.name in columns for column in end.key):
                 self._record_parts(end, columns, rows)
         # An invoice without any payment asks about a part that only the invoice names.
-        for end in self._wide_ends:
+        for end in self._part_ends:
             if all(columns.get(column.name) == column.type for column in end.key):
                 self._record_parts(end, columns, rows)
 

@@ -171,11 +171,10 @@ class Laws:
 
     # ---------------------------------------------------------------------- ended
 
-    def ended(self, steps: Sequence[Step], all_parts: bool = False) -> Difference | None:
+    def ended(self, steps: Sequence[Step]) -> Difference | None:
         """Expect answers after the declared ends, and complete results after all ends."""
         declared = self._declared
-        ends = ends_of(self._original, steps, all_parts)
-        script = (*steps, *ends, Pause())
+        script = (*steps, *ends_of(self._original, steps), Pause())
         world = SteppedWorld(self._coordinated, declared)
         world.play(script)
         original = OriginalWorld(self._original, declared)
@@ -214,8 +213,6 @@ class Laws:
             wrong -= {
                 place for place in wrong if shown[place] and results[place] != expected[place]
             }
-        if wrong and ends != ends_of(self._original, steps, all_parts=True):
-            return self.ended(steps, all_parts=True)  # a result rightly waits for its own end
         self.compared_steps += len(steps) * (any(shown.values()) and not wrong)
         return _difference("ended", script, expected, shown, wrong)
 

@@ -150,16 +150,14 @@ def all_firings(declared: Declarations) -> list[Firing]:
     return [Firing(role, timer) for role, timers in declared.timers.items() for timer in timers]
 
 
-def ends_of(
-    cluster: SimulatedCluster, steps: Sequence[Step], all_parts: bool = False
-) -> list[Insert]:
+def ends_of(cluster: SimulatedCluster, steps: Sequence[Step]) -> list[Insert]:
     """Return the inserts that tell a cluster that no rows follow those of the steps."""
     inserted = [
         workload.Insert(0, step.node, step.collection, (step.row,))
         for step in steps
         if isinstance(step, Insert)
     ]
-    ends = workload.end_of_input_inserts(cluster, inserted, 0, all_parts)
+    ends = workload.end_of_input_inserts(cluster, inserted, 0)
     return [Insert(end.node, end.collection, row) for end in ends for row in end.rows]
 
 

@@ -154,11 +154,11 @@ def _watermark_inserts(
 
 
 def end_of_input_inserts(
-    cluster: SimulatedCluster, inserts: Sequence[Insert], time: int, all_parts: bool = False
+    cluster: SimulatedCluster, inserts: Sequence[Insert], time: int
 ) -> list[Insert]:
     """Return the inserts that tell the nodes that no more input follows: see `end_of_input`."""
     programs = {member.node: member.program for member in cluster.members}
-    ends = EndOfInput(programs, ends_foreign_parts=all_parts)
+    ends = EndOfInput(programs)
     for insert in inserts:
         ends.record_inserted_rows(insert.node, insert.collection, insert.rows)
     return [

@@ -518,7 +518,7 @@ UNPAID = """
   shop:
     a(x, k, v) <~ put(k, v) & servers(x)
   bank:
-    assume("finite", drop)
+    {line}
     b(x, k, v) <~ drop(k, v) & servers(x)
   server:
     seen(k, v) <= a(_, k, v)
@@ -527,12 +527,20 @@ UNPAID = """
 """
 
 
-def test_the_end_of_all_input_ends_a_part_that_only_another_role_names():
-    made = coordinate(cluster_of(UNPAID))
+@pytest.mark.parametrize(
+    ("line", "end"),
+    [
+        ('assume("finite", drop)', "seal.end"),
+        ('over = input(k=int); assume("ends", over, key="k")', "over"),
+    ],
+    ids=["inserted", "declared"],
+)
+def test_the_end_of_all_input_ends_a_part_that_only_another_role_names(line, end):
+    made = coordinate(cluster_of(UNPAID, line=line))
     ends = EndOfInput({f"{one.name}-0": one.program for one in made.deployed.deployment.roles})
     ends.record_inserted_rows("shop-0", "put", [(1, 5), (2, 5)])
     ends.record_inserted_rows("bank-0", "drop", [(1, 5)])
-    assert ends.rows(["bank-0"]) == [("bank-0", "seal.end", ((1,), (2,)))]
+    assert ends.rows(["bank-0"]) == [("bank-0", end, ((1,), (2,)))]
 
 
 DECLARED_AND_GUESSED = """

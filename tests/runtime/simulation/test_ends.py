@@ -113,7 +113,7 @@ def test_who_ends_by_himself_is_not_ended() -> None:
     ends.record_inserted_rows("shop-0", "do", [("a", 1), ("b", 1), ("a", 2)])
     ends.record_inserted_rows("shop-0", "look", [(7,)])
     ends.record_inserted_rows("shop-1", "finished", [("c", "tired", True, 0, 0.0)])
-    rows = tuple((session, "", True, 0, 0.0) for session in "ab")
+    rows = tuple((session, "", True, 0, 0.0) for session in "abc")  # "c" waits for all
     assert ends.rows(["shop-0", "shop-1"]) == [("shop-0", "finished", rows)]
 
 
