@@ -37,6 +37,7 @@ from bloomish.ir.json_documents import decode_all, has_json
 from bloomish.notation.cluster import Cluster
 from bloomish.notation.elaborate import compiled
 from bloomish.notation.program import ProgramMeta
+from bloomish.runtime.client.errors import BEHIND, RowsRejected
 from bloomish.runtime.client.json_argument_conversion import with_encoded_json
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.reference.expressions import RAISED
@@ -46,6 +47,7 @@ from bloomish.runtime.inspect.why.explanation_tree import render_lines
 from bloomish.runtime.inspect.why.node_state import DerivableState, InMemorySource
 from bloomish.runtime.inspect.why.question_parsing import answer_question, parse_question
 from bloomish.runtime.inspect.why.row_patterns import WorkBudget
+from bloomish.runtime.node.step.rows_after_end import outputs_after_end
 from bloomish.runtime.simulation.coordinated.load_with_original import (
     coordinate_with_original,
     load_with_original,
@@ -102,6 +104,8 @@ class SimulatedRun:
         self._caller: dict[str, str] = {}
         self._outsiders: set[str] = set()
         """The texts in the messages that the test has sent.  Any may be its address for replies."""
+        self._late_counts: dict[tuple[str, str], int] = {}
+        """For each node and output of late rows: how many of them the test was told about."""
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -116,7 +120,10 @@ class SimulatedRun:
         return start + timedelta(seconds=(self.world.now + skipped) / SECOND)
 
     def insert(self, node: str, collection: str, *rows: Row) -> None:
-        """Insert rows into a node now.  A node that is down loses them."""
+        """Insert rows into a node now.  A node that is down loses them.
+
+        If they come after the end of a seal, the next `go` or `quiet` raises RowsRejected.
+        """
         declared = self._declaration(node, collection)
         types = tuple(column.type for column in declared.columns) if declared else ()
         if any(map(has_json, types)):
@@ -169,6 +176,17 @@ class SimulatedRun:
     def go(self, seconds: float) -> None:
         """Let this much virtual time pass, however many ticks that takes; faults may happen."""
         self.world.run(self.world.now + round(seconds * SECOND))
+        self._require_no_late_rows()
+
+    def _require_no_late_rows(self) -> None:
+        late: list[Row] = []
+        for member in self.world.cluster.members:
+            for output in outputs_after_end(member.program).values():
+                rows = self.world.outputs(member.node, output)
+                late += rows[self._late_counts.get((member.node, output), 0) :]
+                self._late_counts[member.node, output] = len(rows)
+        if late:
+            raise RowsRejected(len(late), [(row, BEHIND) for row in late])
 
     def jump(self, seconds: float | timedelta) -> None:
         """Let a long time pass at once.  Only its last 8 seconds are simulated.
@@ -195,6 +213,7 @@ class SimulatedRun:
             self.world.settle(clients)
         if not self.world.services:
             run_until_quiet(self.world, self._ticks)
+        self._require_no_late_rows()
 
     def rows(self, node: str, collection: str) -> list[Any]:
         """Return the rows that a collection holds, as named tuples."""

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bloomish import RequestFailed, RowsRejected, launch
+from bloomish import RequestFailed, RowsRejected, launch, simulate
 from bloomish.runtime.client.errors import BEHIND, without_late_rows
 from tests.runtime.node.support import async_test
 
@@ -100,6 +100,27 @@ async def test_a_row_after_the_end_of_a_seal_raises_and_the_rest_counts(tmp_path
             assert raised.value.rows == ((("a", number, text), BEHIND),)
         await mapper.insert("seal.end", [("b",)])
         assert sorted(await totals.take(2)) == [("a", 1), ("b", 2)]
+
+
+@pytest.mark.slow
+def test_a_simulated_row_after_the_end_of_a_seal_raises_once(tmp_path):
+    (file := tmp_path / "simulated_jobs.py").write_text(JOBS.format(kind="table"))
+
+    @simulate(str(file), seeds=1, faults="none")
+    def play(run):
+        run.insert("mapper-0", "line", ("a", 1, "x"))
+        run.go(1)
+        run.insert("mapper-0", "seal.end", ("a",))
+        run.go(1)
+        run.insert("mapper-0", "line", ("a", 2, "y"), ("b", 2, "y"))
+        with pytest.raises(RowsRejected) as raised:
+            run.go(1)
+        assert raised.value.rows == ((("a", 2, "y"), BEHIND),)
+        run.insert("mapper-0", "seal.end", ("b",))
+        run.quiet()
+        assert sorted(run.outputs("reducer-0", "total")) == [("a", 1), ("b", 1)]
+
+    play()
 
 
 def test_a_feed_reports_only_the_rows_that_were_not_late():
