@@ -142,7 +142,7 @@ def coordinate(
             if coordinated.runs
             else None
         )
-    differs = int(rehearsal is not None and rehearsal.difference is not None)
+    differs = int(rehearsal is not None and rehearsal.has_failed)
     if coordinated.runs and replicas == 1:
         note_validated_plan(loaded, spec)
     plan = plan or (save_plan and output is None)

@@ -183,7 +183,7 @@ def sim(
         if is_planned and plays and not feeds:
             rehearsal = rehearsal_of(plain := load(target.text), plain.with_default_mode(target))
     report["rehearsal"] = rehearsal_data(rehearsal)
-    failed = last.violations or report["not_as_told"] or (rehearsal and rehearsal.difference)
+    failed = last.violations or report["not_as_told"] or (rehearsal and rehearsal.has_failed)
     is_complete = tried.complete and not (report["undecided"] or report["cut_short"])
     status = 1 if failed else 0 if is_complete else 3
     report |= {"status": status, **coverage_data(tried)}

@@ -85,10 +85,7 @@ def require_complete_plan(target: Target, needer: str, gaps: Iterable[str] | Non
     from bloomish.runtime.simulation.plan_rehearsal import failure_of_rehearsal
 
     if failure := failure_of_rehearsal(plain, target.spec):
-        raise BloomishError(
-            f"{needer} needs a plan that passes its rehearsal\n{failure}",
-            fix='to accept the difference, write `Cluster(...).without_proof("the reason")`',
-        )
+        raise BloomishError(f"{needer} needs a plan that passes its rehearsal\n{failure}")
 
 
 async def require_plan_or_cluster(

@@ -16,6 +16,6 @@ def rehearsal_of(plain: Target, spec: TargetSpec) -> Rehearsal | None:
 
 
 def failure_of_rehearsal(plain: Target, spec: TargetSpec) -> str:
-    """Return the lines about a difference between a target and its plan, or "" without one."""
+    """Return the lines about the failed rehearsal of a plan, or "" if it passes."""
     found = rehearsal_of(plain, spec)
-    return "\n".join(rehearsal_lines(found)) if found and found.difference else ""
+    return "\n".join(rehearsal_lines(found)) if found and found.has_failed else ""

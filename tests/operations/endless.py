@@ -55,4 +55,4 @@ class Endless(Program):
     taken(request, number + 1) <= ask(_, here, request, _) & last(number)
 
 
-cluster = Cluster(replica=Endless * 3).without_proof("a rehearsal would try the endless join")
+cluster = Cluster(replica=Endless * 3).without_proof("the rehearsal gives up at the endless join")

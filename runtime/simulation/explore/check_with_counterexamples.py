@@ -92,6 +92,7 @@ from bloomish.runtime.simulation.world.program_slicing import (
 )
 from bloomish.runtime.simulation.world.rare_rule_inputs import number_magnitudes
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
+from bloomish.runtime.simulation.world.work_limit import TooMuchWork, limited_work
 from bloomish.runtime.simulation.world.workload import Insert, external_collections
 from bloomish.targets.program_loading import Target, load
 from bloomish.targets.target_spec import TargetSpec
@@ -204,7 +205,11 @@ def _add_findings(
     races: list[Race] = []
 
     def findings_of(part: Part) -> Findings:
-        own, shown = search(part)
+        try:
+            with limited_work():
+                own, shown = search(part)
+        except TooMuchWork:  # the verdicts stand without evidence
+            return Findings()
         races.extend(shown)
         return own
 

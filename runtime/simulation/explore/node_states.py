@@ -44,6 +44,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import (
     ClusterMember,
     SimulatedCluster,
 )
+from bloomish.runtime.simulation.world.work_limit import within_limit
 
 MOST_TICKS = 64
 """The most ticks that a node may take to settle after one message, with `step="action"`."""
@@ -282,7 +283,9 @@ class ExploredNode:
         for _ in range(MOST_TICKS if self.settles else 1):
             self.ticks += 1
             try:
-                tick, rejected = self.tick(arrivals, EPOCH + self.clock(number))
+                tick, rejected = within_limit(
+                    self.evaluator, self.tick, arrivals, EPOCH + self.clock(number)
+                )
             except UnrecoverableTick as failure:
                 violated.append(ReachedViolation(self.name, "", None, str(failure)))
                 stopped = self._intern_stopped_state(before, frozenset(outputs))

@@ -28,6 +28,7 @@ from bloomish.runtime.simulation.explore.check_with_counterexamples import (
 )
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
+from bloomish.runtime.simulation.world.work_limit import TooMuchWork, limited_work
 from bloomish.runtime.simulation.world.workload import random_inserts
 from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.program_loading import Target
@@ -75,6 +76,16 @@ def contradicted_verdict_refusals(
 
 
 def _collect_refusals(
+    report: Report, result: Checkable
+) -> tuple[Report, tuple[InsertionRefusal, ...]]:
+    try:
+        with limited_work():
+            return _refusals_of_runs(report, result)
+    except TooMuchWork:  # the verdicts stand, as after any search that has used up its budget
+        return report, ()
+
+
+def _refusals_of_runs(
     report: Report, result: Checkable
 ) -> tuple[Report, tuple[InsertionRefusal, ...]]:
     if not report.status:

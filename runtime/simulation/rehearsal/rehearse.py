@@ -28,6 +28,7 @@ from bloomish.runtime.simulation.rehearsal.scripts import (
     texts_for_functions,
 )
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
+from bloomish.runtime.simulation.world.work_limit import TooMuchWork, limited_work
 from bloomish.targets.target_spec import TargetSpec
 
 SEEDS = range(3)
@@ -43,8 +44,15 @@ class Rehearsal:
     compared_steps: int = 0
     difference: Difference | None = None
     why_not: str = ""
+    gave_up: bool = False
+    """Whether a made-up row has caused too much work.  `why_not` names the row."""
+
+    @property
+    def has_failed(self) -> bool:
+        return self.gave_up or self.difference is not None
 
 
+@limited_work()
 def rehearse(
     before: CompiledCluster,
     after: CompiledCluster,
@@ -69,7 +77,10 @@ def rehearse(
         if original.deployment.roles == coordinated.deployment.roles:
             continue
         own = [(role, line) for role, line in unwritten if role in roles]
-        found = _rehearse_together(original, coordinated, own, forced, seeds)
+        try:
+            found = _rehearse_together(original, coordinated, own, forced, seeds)
+        except TooMuchWork as why:
+            return Rehearsal(compared, why_not=str(why), gave_up=True)
         if len(groups) > 1:
             release_finished_work()
         compared += found.compared_steps
@@ -83,7 +94,7 @@ def rehearse(
 def cached_rehearsal(
     before: CompiledCluster, after: CompiledCluster, unwritten: UnwrittenLines, forced: str
 ) -> Rehearsal | None:
-    """Like `rehearse`, but rehearse only once if there is no difference."""
+    """Like `rehearse`, but rehearse only once if the plan passes."""
     unwritten = [*unwritten]
     run = cache(partial(rehearse, before, after, unwritten, forced))
     programs = [(role.program, before.externals[role.name]) for role in before.deployment.roles]
@@ -93,7 +104,7 @@ def cached_rehearsal(
 
     def passed() -> tuple[int, str] | bool:
         found = run()
-        return found is not None and not found.difference and (found.compared_steps, found.why_not)
+        return found is not None and not found.has_failed and (found.compared_steps, found.why_not)
 
     rules = (with_ranks(to_json(cluster.deployment)) for cluster in (before, after))
     question = ("rehearsal", python, tick_values(), [*map(tuple, unwritten)], forced, *rules)

@@ -22,14 +22,19 @@ HELP = (
     "if the plan has a question about these rows, write the line that you mean; "
     "otherwise change the rules, or report this plan as a bug"
 )
+ACCEPT = 'to start it all the same, write `Cluster(...).without_proof("the reason")`'
 ROWS = 4
 
 
 def rehearsal_lines(rehearsal: Rehearsal | None) -> Iterator[str]:
-    """Yield the lines about a rehearsal that has found a difference, or has compared nothing."""
+    """Yield the lines about a rehearsal that has failed, or has compared nothing."""
     if rehearsal is None:
         return
-    if rehearsal.why_not:
+    if rehearsal.gave_up:
+        yield f"REHEARSAL GAVE UP: {rehearsal.why_not}"
+        yield "  help: look for an endless loop, and for a join without a shared variable"
+        yield f"  help: {ACCEPT}"
+    elif rehearsal.why_not:
         yield f"not rehearsed: {rehearsal.why_not}"
     if (difference := rehearsal.difference) is None:
         return
@@ -38,13 +43,18 @@ def rehearsal_lines(rehearsal: Rehearsal | None) -> Iterator[str]:
         yield from labelled_lines("run" * (number == 1), f"{number}. {step}")
     yield from labelled_lines("then", _outcome_text(difference))
     yield f"  help: {HELP}"
+    yield f"  help: {ACCEPT}"
 
 
 def rehearsal_data(rehearsal: Rehearsal | None) -> dict[str, Any] | None:
     """Return a rehearsal for JSON."""
     if rehearsal is None:
         return None
-    data = {"compared_steps": rehearsal.compared_steps, "why_not": rehearsal.why_not}
+    data = {
+        "compared_steps": rehearsal.compared_steps,
+        "why_not": rehearsal.why_not,
+        "gave_up": rehearsal.gave_up,
+    }
     if (found := rehearsal.difference) is None:
         return data | {"difference": None}
     difference = {

@@ -4,6 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
+from bloomish.ir.limits import TOO_MANY_ROWS
 from bloomish.runtime.evaluate.evaluator import RejectedRow, Row, Tick
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.simulation.rehearsal.declarations import Declarations
@@ -12,6 +13,7 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, SimulatedCluster
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
 from bloomish.runtime.simulation.world.virtual_network import VirtualMessage
+from bloomish.runtime.simulation.world.work_limit import LONG_JOIN, TooMuchWork
 from bloomish.runtime.simulation.world.world import RESEND_LAST, World
 
 START = 2 * SECOND
@@ -67,7 +69,10 @@ class SteppedWorld(World):
     def play(self, steps: Iterable[Step]) -> list[Sight]:
         """Take some steps.  Return what the user has seen after each step since the start."""
         for step in steps:
-            self._take(step)
+            try:
+                self._take(step)
+            except TooMuchWork as why:
+                raise TooMuchWork(f"{why} when {step}") from None
         return self.sights
 
     def all_shown(self) -> Sight:
@@ -123,6 +128,8 @@ class SteppedWorld(World):
             super()._fire_timer(node, incarnation, timer, number, period)
 
     def _on_tick(self, node: SimulatedNode, tick: Tick, rejected: Sequence[RejectedRow]) -> None:
+        if any(TOO_MANY_ROWS in row.reason for row in rejected):
+            raise TooMuchWork(LONG_JOIN)  # only this limit ends a join in the reference evaluator
         if rejected or node.core.recovery.suspended.views:
             self.failed_steps.append(len(self.sights))
         for name, rows in tick.events.items():

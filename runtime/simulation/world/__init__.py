@@ -23,6 +23,7 @@ Properties:
 - `property_collections.py`: the collections that state properties.
 - `convergence_check.py`: whether all replicas hold the same rows at quiescence.
 - `coverage_probes.py`: rules that show whether a run has tested an invariant.
+- `work_limit.py`: ends a search or a rehearsal at a huge join or an endless function.
 - `determinism_check.py`: detects a function that gives two results for the same arguments.
 - `program_slicing.py`: the part of a cluster that some collections depend on.
 

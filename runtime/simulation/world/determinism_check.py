@@ -12,6 +12,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.python_references import Externals
 from bloomish.runtime.node.replica.program_versions import OURS
+from bloomish.runtime.simulation.world.work_limit import WORK_LIMIT
 
 MOST_CALLS = 100_000
 """How many calls of one run are remembered."""
@@ -52,13 +53,14 @@ class DeterminismChecker:
 
     def call_and_compare(self, function: Callable[..., Any], arguments: tuple[object, ...]) -> Any:
         """Call a function, and compare what it returns or raises with an earlier call."""
+        limit = WORK_LIMIT.get()
         if self._known is None:
-            return function(*arguments)
+            return limit.call(function, arguments) if limit else function(*arguments)
         shown = ", ".join(
             map(_safe_repr, arguments)
         )  # the text tells 1 from 1.0; equality does not
         try:
-            result = function(*arguments)
+            result = limit.call(function, arguments) if limit else function(*arguments)
         except Exception as error:
             self._compare_result(
                 function, shown, arguments, type(error), f"raised {type(error).__name__}"

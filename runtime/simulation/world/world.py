@@ -80,6 +80,7 @@ from bloomish.runtime.simulation.world.simulated_group import (
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
 from bloomish.runtime.simulation.world.virtual_network import VirtualMessage, VirtualNetwork
+from bloomish.runtime.simulation.world.work_limit import within_limit
 
 TICK_DELAY = SECOND // 2_000
 """The longest time from an arrival to the node's next tick."""
@@ -479,7 +480,9 @@ class World:
     def _take_tick(self, node: SimulatedNode) -> bool:
         """Take one tick, and return whether the node wants another one."""
         try:
-            tick, rejected, frames = node.tick(self.now, resend=self.cluster.is_synchronous)
+            tick, rejected, frames = within_limit(
+                node.evaluator, node.tick, self.now, self.cluster.is_synchronous
+            )
         except UnrecoverableTick as stuck:
             node.stopped = str(stuck)
             self._record_violation("node stopped", node, "", None, node.stopped)

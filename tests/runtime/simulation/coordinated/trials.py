@@ -106,7 +106,7 @@ def outcome(seed, spoil=None, lies=False, basic=False, answered=False, prefer=()
         if waits := [wait for wait, lines in needless_waits(cluster) if not lines]:
             return Outcome("objected", mechanisms, waits)
     rehearsal = rehearse(as_deployment(original), deployed, unwritten, program.mechanism)
-    if rehearsal and rehearsal.difference:
+    if rehearsal and rehearsal.has_failed:
         return Outcome("objected", mechanisms, ["\n".join(rehearsal_lines(rehearsal))])
     kind = "passed" if was_compared else "idle" if mechanisms else "unchanged"
     return Outcome(kind, mechanisms, unjudged=[*unjudged])

@@ -15,9 +15,11 @@ from bloomish import coordinate
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.cli import coordinate as coordinate_command
 from bloomish.cli.main import run
+from bloomish.ir.limits import tick_limit
 from bloomish.runtime.simulation import plan_rehearsal
 from bloomish.runtime.simulation import rehearsal as package
 from bloomish.runtime.simulation.rehearsal.rehearse import rehearse
+from bloomish.runtime.simulation.world import work_limit
 from tests.ordinary.composition import composed
 from tests.ordinary.test_batches import NAMES
 from tests.runtime.simulation.coordinated.planted import in_collections, in_rules
@@ -181,6 +183,55 @@ def test_a_rehearsal_that_compares_nothing_says_so():
     store = "rows = table(n=int); rows(tick_number()) <= Wire.put(_, _, _)"
     found = rehearse(deployment(TELLS, store), durable(TELLS, store))
     assert found.why_not and not found.compared_steps and found.difference is None
+
+
+HUGE_JOIN = (
+    "many = const(n=int); many <= list(range(1_000)); x, y, z = variables('x y z'); "
+    f"{KEEPS} & many(x) & many(y) & many(z) & (x + y == -n * n - z - 1)"
+)
+SPINS = """\
+from bloomish import *
+n, name, node = variables("n name node")
+@function
+def spin(n: int) -> int:
+    while True:
+        try:
+            n += 1
+        except Exception:
+            pass
+class First(Program):
+    put = input(name=str, n=int)
+    first = table(name=Key(str), n=int)
+    first(name, spin(n)) <+ put(name, n) & notin(first(name, _))
+cluster = Cluster(node=First)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("evaluator", ["auto", "reference"])
+def test_a_huge_join_makes_the_rehearsal_give_up(evaluator, monkeypatch):
+    monkeypatch.setenv("BLOOMISH_EVALUATOR", evaluator)
+    monkeypatch.setattr(work_limit, "JOIN_CHECKS", 0)
+    with tick_limit(100_000):
+        found = rehearse(deployment(TELLS, HUGE_JOIN), durable(TELLS, HUGE_JOIN))
+    assert found.has_failed and found.gave_up
+    assert found.why_not.startswith("a join visits too many rows when client-0 receives add(")
+
+
+@pytest.mark.slow
+def test_an_endless_function_stops_a_new_cluster_until_it_is_accepted(
+    tmp_path, monkeypatch, capsys
+):
+    monkeypatch.setattr(work_limit, "LINES", 1_000)
+    (file := tmp_path / "spins.py").write_text(SPINS)
+    assert run(["run", str(file), "--in-memory", "--for", "0.1"]) == 2
+    text = capsys.readouterr().err
+    assert "REHEARSAL GAVE UP: a function runs" in text and "node-0 receives put(" in text
+    assert 'write `Cluster(...).without_proof("the reason")`' in text
+    assert run(["coordinate", str(file), "--format", "json"]) == 1
+    assert json.loads(capsys.readouterr().out)["rehearsal"]["gave_up"]
+    (file := tmp_path / "accepted.py").write_text(SPINS.rstrip() + '.without_proof("it spins")')
+    assert run(["run", str(file), "--in-memory", "--for", "0.1"]) == 0
 
 
 @pytest.mark.slow
