@@ -103,7 +103,7 @@ async def test_a_row_after_the_end_of_a_seal_raises_and_the_rest_counts(tmp_path
 
 
 @pytest.mark.slow
-def test_a_simulated_row_after_the_end_of_a_seal_raises_once(tmp_path):
+def test_a_simulated_row_after_the_end_of_a_seal_fails_the_test(tmp_path):
     (file := tmp_path / "simulated_jobs.py").write_text(JOBS.format(kind="table"))
 
     @simulate(str(file), seeds=1, faults="none")
@@ -113,14 +113,11 @@ def test_a_simulated_row_after_the_end_of_a_seal_raises_once(tmp_path):
         run.insert("mapper-0", "seal.end", ("a",))
         run.go(1)
         run.insert("mapper-0", "line", ("a", 2, "y"), ("b", 2, "y"))
-        with pytest.raises(RowsRejected) as raised:
-            run.go(1)
-        assert raised.value.rows == ((("a", 2, "y"), BEHIND),)
-        run.insert("mapper-0", "seal.end", ("b",))
-        run.quiet()
-        assert sorted(run.outputs("reducer-0", "total")) == [("a", 1), ("b", 1)]
+        run.go(1)
 
-    play()
+    with pytest.raises(AssertionError) as raised:
+        play()
+    assert raised.value.__cause__.rows == ((("a", 2, "y"), BEHIND),)
 
 
 def test_a_feed_reports_only_the_rows_that_were_not_late():
