@@ -57,7 +57,7 @@ OF_SERVICES = {
     *"set cascade position late ordered first counter escrow partition time_limit".split(),
     *"caller stale survives_restart change_feed secret first(several) refuse(status)".split(),
     *"partition(anywhere) partition(prefix) copied reference(copied)".split(),
-    *"every_call or_refuse".split(),
+    *"every_call or_refuse offline(call) offline(class)".split(),
     *"split(later-key) split(beside-id)".split(),
     *"limits(seconds) limits(attempts) limits(concurrency)".split(),
 }
@@ -113,7 +113,11 @@ def _own(node):
             limits = {
                 f"limits({n})": getattr(node, n) for n in ("seconds", "attempts", "concurrency")
             }
-            limits |= {"caller": node.has_caller, "first(several)": node.then}
+            limits |= {
+                "caller": node.has_caller,
+                "first(several)": node.then,
+                "offline(call)": node.offline,
+            }
             return {kind: True, "late": late, "ordered": ordered, "first": first, **limits}
         case ir.Counter(escrow=escrow):
             return {"counter": True, "escrow": escrow}
@@ -125,6 +129,7 @@ def _own(node):
                 "survives_restart": node.survives_restart,
                 "change_feed": feed,
                 "copied": node.copied,
+                "offline(class)": node.offline,
             }
         case ir.Partition(anywhere=anywhere, place=place):
             return {"partition(anywhere)": anywhere, f"partition({place})": True}
@@ -148,7 +153,7 @@ def unused(wanted, programs):
 def test_what_no_generated_service_uses():
     classes = [service(seed, kind) for seed in range(25) for kind in ("", "escrow")]
     classes += [service(seed, "columns") for seed in range(4)]
-    classes.append(service(0, "refusals"))
+    classes += [service(0, "refusals"), service(0, "offline"), service(1, "offline")]
     classes += [generated(seed)[1] for seed in (*range(150), 1887)]
     classes += [generated(seed, "groups")[1] for seed in range(10)]
     with_columns = [generated(seed, "columns") for seed in range(12)]

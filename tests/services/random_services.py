@@ -6,6 +6,7 @@ python -m tests.services.random_services 17 groups     a partitioned service
 python -m tests.services.random_services 17 columns    writes of some columns, and references
 python -m tests.services.random_services 17 prefixes   keys of a text and an id
 python -m tests.services.random_services 17 refusals   a guard, and writes with `or_refuse`
+python -m tests.services.random_services 17 offline    the word on the class, or on some calls
 """
 
 import builtins
@@ -211,6 +212,8 @@ def source(seed, kind=""):
     """Return the text of a random service.  The top of this file lists the kinds."""
     if kind.startswith("refusals"):
         return _with_refusals(source(seed, kind.partition("-")[2] or ("columns", "")[seed % 2]))
+    if kind == "offline":
+        return _with_offline(source(seed), seed)
     chance = random.Random(f"service/{seed}")
     tables = {"groups": KEYED, "columns": COLUMNS, "prefixes": PREFIXED}.get(kind, TABLES)
     if kind == "columns":
@@ -247,6 +250,16 @@ def source(seed, kind=""):
     lines += ["stamps = query().returns(id=str, at=float)"] * ("p" in names)
     lines += ["stamps.answer(x, t) <= p(x, _, t)"] * ("p" in names)
     return HEAD + "".join(f"    {line}\n" if line else "\n" for line in lines)
+
+
+def _with_offline(text, seed):
+    """Write the word.  An operation that has it and is not free must wait for the log."""
+    if seed % 3 == 0:
+        return text.replace("(Service)", "(Service, offline=True)")
+    text = re.sub(r"(\b[fe] = operation\(k=int, v=int)", r"\1, offline=True", text)
+    return (
+        text.replace("everything = query(", "everything = query(offline=True") if seed % 2 else text
+    )
 
 
 def _with_refusals(text):

@@ -25,8 +25,9 @@ from tests.services.simulated import (
 
 
 def judged_runs(number, runs, kind=""):
+    is_as_declared = kind.endswith(("groups", "offline"))  # `cluster_of` frees all that it can
     settings = under_all_faults(
-        (groups_of if kind.endswith("groups") else cluster_of)(service(number, kind))
+        (groups_of if is_as_declared else cluster_of)(service(number, kind))
     )
     for seed in range(100 * number, 100 * number + runs):
         result = run_seed(settings, seed)
@@ -77,6 +78,14 @@ def test_runs_with_a_guard_and_with_or_refuse(number, kind):
 
 
 @pytest.mark.slow
+@pytest.mark.sample("1")
+@pytest.mark.parametrize("number", [0, 1, 4])
+def test_runs_with_the_word_offline(number):
+    assert "offline=True" in source(number, "offline")
+    assert len(list(judged_runs(number, 2, "offline"))) == 2
+
+
+@pytest.mark.slow
 def test_keys_with_a_prefix():
     assert sum(frees_by_brute_force(number, 4, "prefixes") for number in range(3, 9)) > 0
 
@@ -124,7 +133,7 @@ def test_campaign_with_groups(number):
     [(number, "") for number in range(100)]
     + [
         (number, kind)
-        for kind in ("escrow", "columns", "prefixes", "refusals")
+        for kind in ("escrow", "columns", "prefixes", "refusals", "offline")
         for number in range(25)
     ],
 )

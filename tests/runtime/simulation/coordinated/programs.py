@@ -10,6 +10,7 @@ A write may test the row's own values, and stand beside a counter.  An output ma
 A debit may say when it is refused, and a transaction may be one for each key.
 A request may be a list, which replaces another, or is added up.
 A batch may end in a checkout, which waits for all rows and is then charged.
+A table may forget its rows, and a reply may be bounded.
 
 Every event has the same columns: `who` is the node at which the request began, `id` names the
 request, and `key` and `n` are its values.
@@ -97,13 +98,14 @@ def generated(seed, basic=False):
     features that need many rules, or these would be rare.
     """
     has_list = not basic and seed % 10 == 6
-    composer = _Composer(seed, basic, has_list)
+    asks_for_less = not basic and seed > 2_000 and seed % 10 in (1, 9)  # no test pins these
+    composer = _Composer(seed, basic, has_list, asks_for_less)
     first = composer.compose()
     if basic or seed % 10 == 2 or composer.count_rules() <= MOST_RULES:
         return first
     kept = first.features & {"together", "two_routes", "gateway", "timer"}
     for attempt in range(1, ATTEMPTS):
-        composer = _Composer(f"{seed}/{attempt}", basic, has_list)
+        composer = _Composer(f"{seed}/{attempt}", basic, has_list, asks_for_less)
         program = composer.compose()
         if kept <= program.features and composer.count_rules() <= MOST_RULES:
             return program
@@ -111,7 +113,7 @@ def generated(seed, basic=False):
 
 
 class _Composer:
-    def __init__(self, seed, basic, has_list):
+    def __init__(self, seed, basic, has_list, asks_for_less):
         # Each later feature has a source of its own, so that a seed keeps its other features.
         chance, self.style, rows, self.keys = (
             random.Random(f"{name}/{seed}") for name in ("coordinated", "intent", "rows", "keys")
@@ -138,6 +140,8 @@ class _Composer:
         self.twists = random.Random(f"twist/{seed}")
         self.votes = random.Random(f"votes/{seed}")
         self.has_list = has_list
+        self.asks_for_less = asks_for_less
+        """Whether the program has the lines that give up a guarantee or a proof."""
         self.has_checkout = not basic and random.Random(f"checkout/{seed}").random() < 0.3
 
     def has_twist(self, feature, share):
@@ -206,6 +210,8 @@ class _Composer:
                 continue
             self.state_tables(role)
             self.state_messages(role)
+        if self.asks_for_less:
+            self.state_less()
         if "together" in self.features and mechanism != "2pc" and not self.is_basic:
             mechanism = ""  # any other option is refused
         keys = (LARGE, LARGE + 1, 1) if "float key" in self.features else (0, 1, 2)
@@ -241,6 +247,21 @@ class _Composer:
             self.features.add("apart")
             role.declare(f'assume("apart", {", ".join(apart)})')
 
+    def state_less(self):
+        """Let the tables without `durable=True` forget, and bound the replies that are shown."""
+        self.features.add("without_proof")
+        for role in self.roles():
+            for line in [*role.lines]:
+                if " = table(" in line and "durable" not in line:
+                    self.features.add("forgets")
+                    role.declare(f'assume("forgets", {line.split()[0]})')
+        for line in self.channels:
+            channel = f"Wire.{line.split()[0]}"
+            uses = [rule for rule in self.client.rules if f"{channel}(" in rule]
+            if uses and "fifo" not in line and all(rule.startswith("shown") for rule in uses):
+                self.features.add("bounded")
+                self.client.declare(f'assume("bounded", {channel})')
+
     def text(self):
         roles = self.roles()
         classes = [("Wire(Program)", self.channels)]
@@ -256,7 +277,8 @@ class _Composer:
             for head, lines in classes
         ]
         sizes = ", ".join(f"{one.name}={outer}{one.name.title()} * {one.size}" for one in roles)
-        return "\n\n".join([HEAD, *parts, f"cluster = Cluster({sizes})\n"])
+        accepted = '.without_proof("the judge tests it")' * self.asks_for_less
+        return "\n\n".join([HEAD, *parts, f"cluster = Cluster({sizes}){accepted}\n"])
 
     # ------------------------------------------------------------------ events
 

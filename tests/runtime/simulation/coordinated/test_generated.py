@@ -23,12 +23,13 @@ FEATURES = {
     *("two_routes", "flushed", "retried", "standing", "timer", "numbered_firing"),
     *("value test", "counter", "tested signer", "final lookup", "timed final"),
     *("refuse", "refused", "per", "replaced_list", "summed_list"),
+    *("forgets", "bounded", "without_proof"),
 }
 
 
 @pytest.mark.slow
 def test_generated_programs_are_well_formed_and_have_all_features():
-    programs = [generated(seed) for seed in range(200)]
+    programs = [generated(seed) for seed in (*range(200), *range(2_001, 2_600, 10))]
     for one in programs:
         cluster_in(one.text).compile()
     assert FEATURES <= frozenset().union(*(one.features for one in programs))
