@@ -50,6 +50,7 @@ Properties that the runtime and the analysis look up:
 - `ephemeral_collections.py`: the collections whose rows last for one tick.
 - `empty_tick_detection.py`: when a node must take another tick before it sleeps.
 - `dynamically_typed_rules.py`: the rules that check a value only when they run.
+- `deferrable_tables.py`: the tables whose changes by timers and lossy rows need no sync at once.
 - `recoverable_tables.py`: the tables that a replica can get again from the others.
 - `shared_tables.py`: the tables that all nodes of a role hold alike, and which can be merged.
 - `local_queues.py`: a planned program without the queues that change none of this.

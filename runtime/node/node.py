@@ -91,6 +91,7 @@ class Node:
         trial: MigrationDryRun | None = None,
         sharing: Sharing | None = None,
         trace: TraceFile | None = None,
+        may_defer: bool = False,
         on_stop: Callable[[str], None] = lambda reason: None,
     ) -> None:
         context = transport.context
@@ -142,6 +143,7 @@ class Node:
             trial=trial,
             sharing=sharing or Sharing(),
             is_lent=evaluator.name == "engine",
+            may_defer=may_defer,
             note=open_marker_file(store.path)
             if store and log_collections_named(program, STALL)
             else None,

@@ -312,6 +312,7 @@ def make_node(
             context.greeter = PlanHandshake(
                 context, greetings, planned, asks, newest, file.has_default_mode
             )
+    is_coordinated = bool(file.spec.coordinate and program.service is None and not newest.hosted)
     node = Node(
         _with_stopped_timers(program) if options.is_drained else program,
         evaluator,
@@ -325,11 +326,12 @@ def make_node(
         trial=trial,
         sharing=sharing_in(version),
         trace=TraceFile(options.trace, context.log.error) if options.trace else None,
+        may_defer=is_coordinated and disk is None,
         on_stop=on_stop,
     )
     if isinstance(context.greeter, PlanHandshake):
         node.clients.verbs |= context.greeter.request_handlers
-    if file.spec.coordinate and program.service is None and not newest.hosted:
+    if is_coordinated:
         node.sender.superseded = superseded_channels(program)
     handover.tail = node.core.replica.tail = handover.tail or node.core.replica.tail
     if restarts:

@@ -8,8 +8,8 @@ order:
    while the tick still runs.  A leader's peers vote while its own disk works.
 2. Write `writes()`, or `writes(syncing=True)` if a sync follows.
 3. If `StepResult.sync` is `NOW`, sync the disk, call `mark_synced`, and send the acknowledgements
-   that it returns.  If it is `SOON`, do the same within a moment.  A driver may always sync
-   earlier.
+   that it returns.  If it is `SOON`, do the same within a moment, and if it is `LATER`, within
+   seconds.  A driver may always sync earlier.
 4. Answer the clients, and send `frames(ready)`.
 5. If `StepResult.again` holds, call `tick` again without waiting for anything.
 
@@ -19,6 +19,9 @@ So a node never sends a result that a crash could undo.  `frames` asserts that. 
 are *recoverable from peers* may lag behind what others have heard: see
 `checks/recoverable_tables.py`.  So may the removal of a command from an outbox for a log.  After a
 crash, the node sends that command again, as if its acknowledgement had been lost.
+
+In a coordinated program, the changes by timers and lossy rows are *deferred*.  Frames that do not
+depend on them leave without a sync: see `checks/deferrable_tables.py`.
 
 One call of `tick` may run several ticks in a row, which are a *series*.
 
@@ -50,6 +53,7 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from bloomish import ir
+from bloomish.checks.deferrable_tables import deferrable_tables
 from bloomish.checks.ephemeral_collections import (
     has_multi_tick_state,
     multi_tick_command_collections,
@@ -97,6 +101,10 @@ SERIES_SECONDS = 0.002
 WHOLE_SERIES_SECONDS = 0.1
 """The same limit for nodes with durable channels.  It is longer, because one commit should hold the
 whole effect of a row."""
+FEW_WRITES = 32
+DEFERRING_TICKS = 8_192
+"""Only Python defers changes.  So it takes this many ticks after a native run with few writes, all
+of them deferrable.  It hands the node back earlier if a client or a durable channel needs it."""
 
 Writes = list[Mapping[str, bytes]]
 """Changes of durable tables, in order, as `pack_changes` makes them."""
@@ -106,11 +114,12 @@ class SyncPolicy(Enum):
     """When the disk must have the writes."""
 
     NO = "there are none"
+    LATER = "a crash may undo them, as if timers had skipped and lossy rows were lost"
     SOON = "nobody hears of them yet"
     NOW = "before anything else leaves the node"
 
 
-_NO, _SOON, _NOW = SyncPolicy  # a member of an Enum takes long to look up
+_NO, _LATER, _SOON, _NOW = SyncPolicy  # a member of an Enum takes long to look up
 
 
 @dataclass(slots=True)
@@ -173,6 +182,8 @@ class CoreConfig:
     sharing: Sharing = field(default_factory=Sharing)
     is_lent: bool = False
     """Whether the core is lent to the native loop.  The engine then keeps its durable channels."""
+    may_defer: bool = False
+    """Whether the changes by timers and lossy rows may wait for a later sync."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -220,6 +231,8 @@ class WriteBuffer:
     """Whether a vote has changed.  If so, the node syncs its disk while the other replicas vote."""
     sync_is_due: bool = False
     """Whether the driver was told to sync at once, and has not done so yet."""
+    deferred: set[str] = field(default_factory=set)
+    """The tables with unsynced changes, if all these changes are deferred.  Otherwise empty."""
 
 
 @dataclass(slots=True)
@@ -277,6 +290,8 @@ class Core:
             evaluator.limit_rows(limits)
         self.clock_steps = ClockJumpDetector(evaluator)
         self.policy = self._make_policy(program)
+        self._deferrable = deferrable_tables(program) if config.may_defer else {}
+        self._last_deferring_tick = 0
         self.tick_number = 0
         self.write_buffer = WriteBuffer()
         self._frame_buffer = FrameBuffer()
@@ -412,7 +427,14 @@ class Core:
         if replica.seconds_until_log_check(now) <= 0:
             ready.departed = self._check_logs(now)
         if unsaved.unsynced or delivery.unfinished:
-            is_told = done.rows_out or (recovered and recovered.rejected) or is_seen(done)
+            is_awaited = (recovered and recovered.rejected) or is_seen(done)
+            if is_awaited or delivery.unfinished:
+                self._last_deferring_tick = 0
+                unsaved.deferred.clear()
+            elif unsaved.deferred:
+                ready.sync = _LATER
+                return ready
+            is_told = done.rows_out or is_awaited
             urgent = unsaved.has_voted or (is_told and (unsaved.must_sync or delivery.must_sync))
             ready.sync = _NOW if urgent else _SOON
             unsaved.sync_is_due = bool(urgent)
@@ -454,6 +476,7 @@ class Core:
         unsaved = self.write_buffer
         assert not unsaved.writes, "a sync has left out some writes"
         unsaved.unsynced = unsaved.sync_is_due = unsaved.must_sync = unsaved.has_voted = False
+        unsaved.deferred.clear()
         return self.delivery.acknowledgements()
 
     def frames(self, ready: StepResult) -> Frames:
@@ -482,6 +505,7 @@ class Core:
         watch = self._functions
         is_serving = self.replica.is_serving or self.recovery.windows.is_active
         is_serving = is_serving or bool(self.catch_up.unechoed)
+        is_serving = is_serving or self.tick_number < self._last_deferring_tick
         return bool(watch.faults or watch.has_called or self.recovery.suspended.views or is_serving)
 
     @property
@@ -508,6 +532,13 @@ class Core:
         self.tick_number = number
         own = self.write_buffer
         own.must_sync, own.unsynced, own.has_voted, writes = unsaved
+        own.deferred.clear()
+        if (
+            0 < len(writes) <= FEW_WRITES
+            and self._deferrable
+            and set().union(*writes) <= self._deferrable.keys()
+        ):
+            self._last_deferring_tick = number + DEFERRING_TICKS
         if self.policy.has_disk:
             own.writes += writes
             for packed in writes:
@@ -617,6 +648,8 @@ class Core:
         self._buffer_writes(done)
         if policy.commits_series and done.rows_out:
             frames = self._new_frames(policy.frame_limit)
+            if unsaved.deferred and self._depend_on_deferred(frames):
+                unsaved.deferred.clear()
             if not self._are_log_frames(frames):
                 unsent.held += self.delivery.keep(frames)
             elif unsent.held or unsaved.must_sync or self.delivery.must_sync:
@@ -625,6 +658,10 @@ class Core:
                 unsent.early += frames
         if unsent.early and (unsaved.must_sync or not done.packed):
             self._release_early()  # a log asks the others for their votes before it writes its own
+
+    def _depend_on_deferred(self, frames: Frames) -> bool:
+        wires = {wire for _, body in frames for wire in channels_in_frame(body)}
+        return not all(wires <= self._deferrable[table] for table in self.write_buffer.deferred)
 
     def _are_log_frames(self, frames: Frames) -> bool:
         """Return whether these frames have only rows of logs."""
@@ -649,6 +686,11 @@ class Core:
         if policy.has_disk and (done.packed or not self.tick_number):
             unsaved.writes.append(done.packed)
             self.replica.record_commit(done.packed)
+            may_defer = self._deferrable and (unsaved.deferred or not unsaved.unsynced)
+            if may_defer and self.tick_number and done.packed.keys() <= self._deferrable.keys():
+                unsaved.deferred.update(done.packed)
+            else:
+                unsaved.deferred.clear()
             unsaved.unsynced = True
             if any(
                 table not in policy.outboxes or any(added_rows(done.packed[table]))
@@ -659,6 +701,8 @@ class Core:
             # A replica that has answered a command must remember that after a crash.  Otherwise it
             # might later agree to give that command up.
             unsaved.must_sync |= has_called
+        if done.rows_out and not policy.commits_series:  # these frames are made after the sync
+            unsaved.deferred.clear()
 
     # -- following the logs
 

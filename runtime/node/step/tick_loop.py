@@ -57,6 +57,8 @@ RECOVERABLE_DELAY = 0.1
 """For this many seconds, the storage node of a primary lets changes that are recoverable from peers
 wait for the sync of its next vote.  The native loop of a follower waits as long.
 """
+DEFERRED_DELAY = 5.0
+"""The changes by timers and lossy rows wait at most this many seconds for their sync."""
 # A member of an Enum takes long to look up.
 _NO = SyncPolicy.NO
 _NOW = SyncPolicy.NOW
@@ -367,6 +369,8 @@ class TickLoop:
         if ready.sync is not _NO:
             if ready.sync is _NOW or is_traced:
                 self._commits.now(wait=False)
+            elif ready.sync is SyncPolicy.LATER:
+                self._commits.commit_soon(DEFERRED_DELAY)
             elif self.on_changes is not None and not core.write_buffer.must_sync:
                 self._commits.commit_soon(RECOVERABLE_DELAY)
             else:

@@ -1,11 +1,14 @@
 """A node syncs its disk only for what a crash must not undo."""
 
+import asyncio
 from pathlib import Path
 from time import monotonic
 
 import pytest
 
-from bloomish import launch, simulate
+from bloomish import coordinate, launch, simulate
+from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.node.step.core import Core, CoreConfig, SyncPolicy
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.runtime.node.support import async_test, counted, counter
 
@@ -21,35 +24,100 @@ class Heart(Program):
     beat = channel(to=Address, sender=Address, time=float)
     heard = table(node=Key(Address), time=Max(float))
     assume("lossy", beat)
-    assume("forgets", heard)
+    {line}
     put = input(key=int)
     keys = table(key=int)
 
-    beat(node, here, now()) <~ every(_) & peers(node)
-    heard(node, n) <= beat(_, node, n)
+    beat(node, here, 1.0 * n) <~ every(n) & peers(node)
+    heard(node, {time}) <= beat(_, node, n)
     keys(key) <= put(key)
 
 cluster = Cluster(node=Heart * 3)
 """
+FORGETS = 'assume("forgets", heard)'
+DETECTS = f"""{FORGETS}; up = output(node=Address); assume("varies", heard)
+    up(node) <= every(_) & heard(node, n) & (now() - n < 1.0)"""
+"""A failure detector gets a queue, whose clock is a durable table."""
+COUNTS = """
+from bloomish import *
+
+n, node = variables("n node")
+
+class Counts(Program):
+    peers = roster("node")
+    count, greet, tell = periodic(1.0), periodic(2.0), periodic(3.0)
+    hello = channel(to=Address, n=int)
+    total = channel(to=Address, n=int)
+    assume("lossy", hello, total)
+    highest = table(n=Max(int))
+    heard = output(n=int)
+
+    highest(n) <= count(n)
+    hello(node, n) <~ greet(n) & peers(node) & (node != here)
+    total(node, n) <~ tell(_) & highest(n) & peers(node) & (node != here)
+    heard(n) <= hello(_, n)
+    heard(n) <= total(_, n)
+
+cluster = Cluster(node=Counts * 2)
+"""
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("may_defer", [True, False], ids=["coordinated", "as written"])
+def test_a_timer_syncs_only_when_its_effect_leaves_the_node(may_defer):
+    exec(compile(COUNTS, "counts.py", "exec"), names := {"__name__": "counts"})
+    made = coordinate(names["cluster"]).deployed
+    (role,) = made.deployment.roles
+    nodes = ["node-0", "node-1"]
+    evaluator = make_evaluator(role.program, made.externals["node"], rosters={"node": nodes})
+    config = CoreConfig(nodes, "1", has_disk=True, send_early=pytest.fail, may_defer=may_defer)
+    core = Core(role.program, evaluator, config)
+
+    def fire(timer, number, is_seen=False):
+        evaluator.insert(timer, [(number,)])
+        ready = core.tick(0.0, lambda done: is_seen)
+        written = []
+        if ready.sync is SyncPolicy.NOW:
+            written = core.writes(syncing=True)
+            core.mark_synced()
+        return ready.sync.name, any("highest" in one for one in written), len(core.frames(ready))
+
+    assert fire("greet", 1) == ("NOW", False, 1), "the first write marks the disk as used"
+    if not may_defer:
+        assert [fire("count", 1), fire("greet", 2)] == [("SOON", False, 0), ("NOW", True, 1)]
+        return
+    assert [fire("count", 1), fire("greet", 2)] == [("LATER", False, 0), ("LATER", False, 1)]
+    assert fire("tell", 1) == ("NOW", True, 1)
+    assert fire("tell", 2) == ("NO", False, 1)
+    assert fire("count", 2) == ("LATER", False, 0)
+    assert fire("greet", 3, is_seen=True) == ("NOW", True, 1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("line", [FORGETS, DETECTS, ""], ids=["forgets", "detects", "durable"])
 @async_test
-async def test_idle_nodes_do_not_sync_for_heartbeats_that_may_be_lost(tmp_path):
-    (program := tmp_path / "heart.py").write_text(HEARTBEATS)
+async def test_idle_nodes_do_not_sync_for_heartbeats_that_may_be_lost(tmp_path, line):
+    (program := tmp_path / "heart.py").write_text(
+        HEARTBEATS.format(line=line, time="now()" if line == DETECTS else "n")
+    )
     async with launch(program, data=tmp_path / "data") as cluster:
 
         async def syncs():
-            return sum([await counter(cluster, node, "commits") for node in cluster.members])
+            return await total("commits")
+
+        async def total(name):
+            return sum([await counter(cluster, node, name) for node in cluster.members])
 
         before = await syncs()
         async with cluster.connect("node-0") as node:
             await node.insert("put", [(1,)])
         assert await syncs() > before, "the nodes have disks"
-        before, began = await syncs(), monotonic()
         for node in cluster.members:
-            await counted(cluster, node, "rows_in", await counter(cluster, node, "rows_in") + 200)
+            await counted(cluster, node, "rows_in", await counter(cluster, node, "rows_in") + 50)
+        rows, before, began = await total("rows_in"), await syncs(), monotonic()
+        await asyncio.sleep(3)  # no polling, because a node syncs before it shows its status
         assert await syncs() - before < 3 * (monotonic() - began)
+        assert await total("rows_in") > rows + 100
 
 
 @pytest.mark.slow
