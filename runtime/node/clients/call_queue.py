@@ -151,6 +151,11 @@ class CallQueue:
         """Whether all calls must wait until the replica is repaired."""
         return self._core.replica.checksums.is_outvoted
 
+    @property
+    def takes_calls(self) -> bool:
+        """Whether calls can wait here.  Those of a program, or without the engine, cannot."""
+        return bool(self._costs)
+
     def _update_paced(self) -> None:
         paced = {input for input, cost in self._costs.items() if cost >= CHEAP}
         if paced != self._paced:

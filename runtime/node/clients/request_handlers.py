@@ -72,7 +72,7 @@ from bloomish.runtime.network.framing import (
 )
 from bloomish.runtime.node.catch_up.driver import CatchUpDriver
 from bloomish.runtime.node.clients.admission import Admission
-from bloomish.runtime.node.clients.call_queue import CallQueue, WaitingCall
+from bloomish.runtime.node.clients.call_queue import LOOK, WHY_OUTVOTED, CallQueue, WaitingCall
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.incremental_reads import (
     IncrementalReads,
@@ -229,6 +229,7 @@ class ClientRequests:
         self._postponed: deque[tuple[ClientConnection, tuple[Any, ...]]] = deque()
         """Requests that wait: at most one of each client."""
         self._held_until: dict[ClientConnection, float] = {}
+        self._awaits_repair = False
         self.verbs: dict[str, Callable[..., None]] = {
             "resume": self._handle_resume,
             "confirm": self._handle_confirm,
@@ -451,6 +452,7 @@ class ClientRequests:
         if self._must_wait(verb) or (is_held and self._may_wait(client)):
             client.hold("postponed")
             self._postponed.append((client, message))
+            self._await_repair()
             return
         self._held_until.pop(client, None)
         answer = self.verbs.get(verb)
@@ -461,7 +463,8 @@ class ClientRequests:
                 return  # the client has a newer connection, and repeats the request there
             to.taken = request
         if is_held:
-            return send_error(to, request, self._node.catch_up.why_not_ready(), UNAVAILABLE)
+            why = self._node.catch_up.why_not_ready() or str(WHY_OUTVOTED)
+            return send_error(to, request, why, UNAVAILABLE)
         try:
             if answer is None:
                 known = ", ".join(sorted(self.verbs))
@@ -497,11 +500,26 @@ class ClientRequests:
                 self._throttled.append((session, client))
 
     def _is_held(self, verb: str, arguments: Sequence[object]) -> bool:
-        """Return whether a request brings an input to a node that has yet to catch up."""
-        if verb not in EFFECTS or not self._node.catch_up.holds_inputs():
+        """Return whether a request brings an input to a node that has yet to catch up.
+
+        A replica that differs from its majority holds its inputs until it is repaired.
+        """
+        is_wrong = self._calls.is_outvoted and not self._calls.takes_calls
+        if verb not in EFFECTS or not (is_wrong or self._node.catch_up.holds_inputs()):
             return False
         is_order = any(name in self._node.admission.orders for name in arguments[:1])
         return not (is_order or self._insert_refusal_reason)
+
+    def _await_repair(self) -> None:
+        """Retry the postponed requests now and then, for as long as the replica is outvoted."""
+        if self._postponed and self._calls.is_outvoted and not self._awaits_repair:
+            self._awaits_repair = True
+            asyncio.get_running_loop().call_later(LOOK, self._look_for_repair)
+
+    def _look_for_repair(self) -> None:
+        self._awaits_repair = False
+        if self._node.stopped is None:
+            self._take_postponed()
 
     def _may_wait(self, client: ClientConnection) -> bool:
         """Return whether the held request of a client is still within its time-out."""
@@ -846,6 +864,7 @@ class ClientRequests:
             else:
                 client.release("postponed")
                 self._handle_postponed_request(client, message)
+        self._await_repair()
 
     def _handle_postponed_request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         """Handle a request that has waited, unless its connection is closed by now."""

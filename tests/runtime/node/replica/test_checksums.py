@@ -243,8 +243,12 @@ async def test_an_outvoted_replica_fails_its_metric_and_is_not_ready(tmp_path, c
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("evaluator", ["auto", "reference"])
 @async_test
-async def test_an_outvoted_replica_answers_only_after_its_repair(tmp_path, capsys, monkeypatch):
+async def test_an_outvoted_replica_answers_only_after_its_repair(
+    evaluator, tmp_path, capsys, monkeypatch
+):
+    monkeypatch.setenv("BLOOMISH_EVALUATOR", evaluator)
     compare_every(0.1, monkeypatch)
     monkeypatch.setattr(troubles, "SLIPS", {})
     site = Site(tmp_path, capsys, "worths.py")
@@ -265,6 +269,28 @@ async def test_an_outvoted_replica_answers_only_after_its_repair(tmp_path, capsy
                 await wrong.ask("read", "slip", timeout=1)
             waiting = asyncio.ensure_future(wrong.ask("read", "slip", timeout=60))
         assert (await waiting).rows == [(1,)]
+
+
+@pytest.mark.slow
+@async_test
+async def test_an_outvoted_replica_of_a_program_holds_its_inputs(tmp_path, capsys, monkeypatch):
+    compare_every(0.1, monkeypatch)
+    monkeypatch.setattr(troubles, "SLIPS", {})
+    site = Site(tmp_path, capsys, "copied_worths.py")
+
+    async def outvoted():
+        return [node for node in site.nodes.values() if (await node.status())["outvoted"]]
+
+    async with site.stack:
+        await site.start(A, B, C)
+        with monkeypatch.context() as unrepaired:
+            unrepaired.setattr(Repairs, "begin_repair", lambda *given: False)
+            await site.nodes[A].insert("put", [("slip",)])
+            (wrong,) = await until(outvoted)
+            with pytest.raises(RequestFailed):
+                await wrong.ask("read", "slip", timeout=1)
+            waiting = asyncio.ensure_future(wrong.ask("read", "slip", timeout=60))
+        assert (await waiting).number == 1
 
 
 @pytest.mark.campaign
