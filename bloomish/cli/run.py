@@ -72,7 +72,7 @@ from bloomish.runtime.operate.file_input import (
     parse_feed,
     run_feed,
 )
-from bloomish.runtime.operate.file_input_duplicates import refuse_equal_rows
+from bloomish.runtime.operate.file_input_duplicates import equal_row_finder, refuse_equal_rows
 from bloomish.runtime.operate.file_input_outliers import InputOutlierFilter
 from bloomish.runtime.operate.file_input_watermarks import InputWatermarks
 from bloomish.targets.program_loading import load
@@ -579,11 +579,14 @@ class _ClusterRun:
             holds_back = partial(self.marks.hold_if_late, number, self.output.print_message)
             to = input_file.selection
             jumps = InputOutlierFilter(self.declared, to.nodes[0], to.collection, self.max_jump)
+            find_equal_row = equal_row_finder(input_file, self.declared)
             try:
                 async for rows in run_feed(
                     input_file, nodes, self.output.print_problem, ends, holds_back, jumps
                 ):
                     self.output.count_inserted(to, len(rows))
+                    if error := find_equal_row(rows):
+                        self.output.print_problem(error)
                     await mark(number)
                 await mark(number, has_ended=True)
             except RequestFailed as fault:

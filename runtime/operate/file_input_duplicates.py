@@ -2,10 +2,13 @@
 
 A collection is a set, so the sum would lack one of them.  A key on the way to the sum says what
 identifies a row.  Equal rows are then meant as one.
+
+Standard input cannot be read in advance, so its equal rows fail the run when they come.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from hashlib import blake2b
 
 from bloomish import ir
 from bloomish.ir.diagnostics import Diagnostic, is_ignored
@@ -26,10 +29,34 @@ def refuse_equal_rows(feeds: Iterable[Feed], declared: Roles) -> None:
         if feed.rows is not None:
             by_input[feed.selection].append(feed)
     for selection, files in by_input.items():
-        _check_input(selection, files, declared)
+        if (found := _sum_of(selection, declared)) and (row := _repeated_row(files)):
+            raise BloomishError(_error_text(*found, row, files))
 
 
-def _check_input(selection: CollectionTarget, files: Sequence[Feed], declared: Roles) -> None:
+def equal_row_finder(feed: Feed, declared: Roles) -> Callable[[Sequence[Row]], str]:
+    """Return a function that takes each batch of a feed.
+
+    For standard input, it returns an error about the first row that a sum has counted only once.
+    Otherwise it returns "".
+    """
+    found = _sum_of(feed.selection, declared) if feed.rows is None else None
+    digests = set[bytes]()
+
+    def find(rows: Sequence[Row]) -> str:
+        nonlocal found
+        for row in rows if found else ():
+            digest = blake2b(row_text("", row).encode(errors="replace"), digest_size=16).digest()
+            if found and digest in digests:
+                text, found = _error_text(*found, row, [feed]), None
+                return text
+            digests.add(digest)
+        return ""
+
+    return find
+
+
+def _sum_of(selection: CollectionTarget, declared: Roles) -> tuple[ir.Collection, ir.Rule] | None:
+    """Return a fed input and a rule that adds up its values, unless equal rows are meant as one."""
     written = target_roles(declared.target.uncoordinated or declared.target)
     role_name = declared.role_of_node(selection.nodes[0]).name
     inputs = [
@@ -39,19 +66,21 @@ def _check_input(selection: CollectionTarget, files: Sequence[Feed], declared: R
         if (role.name, collection.name) == (role_name, selection.collection)
     ]
     if not inputs:  # a plan may have inserted the input
-        return
+        return None
     ((role, fed),) = inputs
-    if is_ignored("equal-rows", fed.span):
-        return
-    if (rule := _adding_rule(written, role, fed)) and (row := _repeated_row(files)):
-        error = Diagnostic(
-            "equal-rows",
-            fed.span,
-            f"{row_text(fed.name, row)} is twice in {' and '.join(one.name for one in files)}, "
-            f"and the sum at {location_text(rule.span)} would count it once",
-            f"give `{fed.name}` and the file a column that tells the rows apart, such as an id",
-        )
-        raise BloomishError(f"{error}\n{error.how_to_ignore}")
+    rule = None if is_ignored("equal-rows", fed.span) else _adding_rule(written, role, fed)
+    return rule and (fed, rule)
+
+
+def _error_text(fed: ir.Collection, rule: ir.Rule, row: Row, files: Sequence[Feed]) -> str:
+    error = Diagnostic(
+        "equal-rows",
+        fed.span,
+        f"{row_text(fed.name, row)} is twice in {' and '.join(one.name for one in files)}, "
+        f"and the sum at {location_text(rule.span)} would count it once",
+        f"give `{fed.name}` and the file a column that tells the rows apart, such as an id",
+    )
+    return f"{error}\n{error.how_to_ignore}"
 
 
 def _adding_rule(declared: Roles, role: TargetRole, fed: ir.Collection) -> ir.Rule | None:

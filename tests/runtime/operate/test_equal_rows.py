@@ -1,5 +1,8 @@
 """`--feed` refuses equal rows that a sum would count once, and no others."""
 
+import subprocess
+import sys
+
 import pytest
 
 from bloomish import BloomishError
@@ -47,6 +50,15 @@ def test_a_run_does_not_start_with_equal_rows_under_a_sum(tmp_path, capsys, opti
     assert run(["run", "--no-coordinate", str(tmp_path / "sales.py"), *words]) == 2
     said = capsys.readouterr().err
     assert 'sale("tea", 300) is twice' in said and "sales.py:19 would count it once" in said
+
+
+@pytest.mark.slow
+def test_equal_rows_of_standard_input_fail_the_run(tmp_path):
+    feed_option(tmp_path, SALES, "")
+    words = [str(tmp_path / "sales.py"), "--no-coordinate", "--feed", "sale=-", "--until-quiet"]
+    command = [sys.executable, "-m", "bloomish", "run", *words]
+    done = subprocess.run(command, input=TWICE, capture_output=True, text=True, timeout=100)
+    assert done.returncode == 1 and 'sale("tea", 300) is twice in' in done.stderr
 
 
 def test_equal_rows_in_two_files_are_refused(tmp_path):
