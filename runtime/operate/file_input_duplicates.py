@@ -69,7 +69,7 @@ def _sum_of(selection: CollectionTarget, declared: Roles) -> tuple[ir.Collection
         return None
     ((role, fed),) = inputs
     rule = None if is_ignored("equal-rows", fed.span) else _adding_rule(written, role, fed)
-    return rule and (fed, rule)
+    return (fed, rule) if rule else None
 
 
 def _error_text(fed: ir.Collection, rule: ir.Rule, row: Row, files: Sequence[Feed]) -> str:
