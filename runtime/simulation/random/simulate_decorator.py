@@ -104,6 +104,8 @@ class SimulatedRun:
         self._caller: dict[str, str] = {}
         self._outsiders: set[str] = set()
         """The texts in the messages that the test has sent.  Any may be its address for replies."""
+        self._late_counts: dict[tuple[str, str], int] = {}
+        """For each node and output of late rows: how many of them the test was told about."""
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -120,7 +122,7 @@ class SimulatedRun:
     def insert(self, node: str, collection: str, *rows: Row) -> None:
         """Insert rows into a node now.  A node that is down loses them.
 
-        If they come after the end of a seal, the next `go` or `quiet` fails the test.
+        If they come after the end of a seal, the next `go` or `quiet` raises RowsRejected.
         """
         declared = self._declaration(node, collection)
         types = tuple(column.type for column in declared.columns) if declared else ()
@@ -180,7 +182,9 @@ class SimulatedRun:
         late: list[Row] = []
         for member in self.world.cluster.members:
             for output in outputs_after_end(member.program).values():
-                late += self.world.outputs(member.node, output)
+                rows = self.world.outputs(member.node, output)
+                late += rows[self._late_counts.get((member.node, output), 0) :]
+                self._late_counts[member.node, output] = len(rows)
         if late:
             raise RowsRejected(len(late), [(row, BEHIND) for row in late])
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bloomish import ProgramError, check, coordinate, simulate
+from bloomish import ProgramError, RowsRejected, check, coordinate, simulate
 from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.report.plan_report import render
 from bloomish.cli.show import as_source_text
@@ -397,7 +397,8 @@ def test_a_checkout_buys_only_what_was_added_before_the_end(line, end):
         run.go(1)
         assert run.rows("cashier-0", "noted") == [(1, 1)]
         run.insert("client-0", "put", (1, 3))
-        run.go(4)
+        with pytest.raises(RowsRejected, match="after the end"):
+            run.go(4)
         run.quiet()
         assert run.rows("cashier-0", "noted") == [(1, 1)]
 
