@@ -252,7 +252,8 @@ class _Composer:
         self.features.add("without_proof")
         for role in self.roles():
             for line in [*role.lines]:
-                if " = table(" in line and "durable" not in line:
+                is_copy = f'assume("copies", {line.split()[0]})' in role.lines  # a log keeps it
+                if " = table(" in line and "durable" not in line and not is_copy:
                     self.features.add("forgets")
                     role.declare(f'assume("forgets", {line.split()[0]})')
         for line in self.channels:
