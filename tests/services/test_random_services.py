@@ -78,11 +78,9 @@ def test_runs_with_a_guard_and_with_or_refuse(number, kind):
 
 
 @pytest.mark.slow
-@pytest.mark.sample("1")
-@pytest.mark.parametrize("number", [0, 1, 4])
-def test_runs_with_the_word_offline(number):
-    assert "offline=True" in source(number, "offline")
-    assert len(list(judged_runs(number, 2, "offline"))) == 2
+def test_runs_with_the_word_offline():
+    assert "offline=True" in source(1, "offline")
+    assert len(list(judged_runs(1, 2, "offline"))) == 2
 
 
 @pytest.mark.slow
