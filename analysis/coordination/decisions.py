@@ -7,8 +7,8 @@ What a row has inserted stays.  A point that is flagged in spite of its insertio
 it is refused, or runs without a proof.  See `PlanAttempt.take`.
 
 Some conditions are known only from a proof, so a row may try its mechanism before it decides.  A
-log finds its entries in that way, and a seal the size of its parts.  A wait is tried together with
-the rows after it, because the wait may rule out the log or the queue that another rule needs.
+log finds its entries in that way, and a seal the size of its parts.  No row calls the table.  A
+wait rewrites the program as it is written, so the walk then begins again.  That happens only once.
 
 `docs/reference/mechanisms.md` describes the rows, in the same order.
 """
@@ -77,16 +77,10 @@ def decide(start: AnalysedDeployment, request: PlanRequest) -> PlanAttempt:
         if decision.is_once:
             left.remove(decision)
         decided = decision.insert(attempt)
-        if decided.request is not request:
-            # A wait has rewritten the program, and `decide_after_waits` has decided its points.
-            return decided.as_successor_of(attempt)
+        if decided.request is not attempt.request:  # a wait has rewritten the program
+            left = [*DECISIONS]
         attempt = decided
-    return attempt
-
-
-def decide_after_waits(start: AnalysedDeployment, request: PlanRequest) -> PlanAttempt:
-    """Decide the points that a deployment still has with its waits."""
-    return decide(start, replace(request, may_wait=False))
+    return replace(attempt, start=start, request=request)
 
 
 def listed_mechanisms() -> list[type[Mechanism]]:
@@ -95,29 +89,14 @@ def listed_mechanisms() -> list[type[Mechanism]]:
 
 DECISIONS: tuple[Decision, ...] = (
     # A stream's waits come first, because the other mechanisms must not order its rows.
-    Decision(
-        waits.wants_windows,
-        partial(waits.with_windows, search=decide_after_waits),
-        (Watermark, TimeOrder),
-        is_once=True,
-    ),
+    Decision(waits.wants_windows, waits.with_windows, (Watermark, TimeOrder), is_once=True),
     Decision(wants_rewrites, with_rewrites, (Rewrite,), is_once=True),
-    Decision(
-        waits.may_have_rounds,
-        partial(waits.with_rounds, search=decide_after_waits),
-        (Rounds,),
-        is_once=True,
-    ),
+    Decision(waits.may_have_rounds, waits.with_rounds, (Rounds,), is_once=True),
     Decision(points_needing_delivery, with_deliveries, (Delivery,)),
     Decision(seals.points_needing_seals, seals.with_seals, (Seal,)),
     # This completes a seal.  The rows below then treat the seal's events like any others.
     Decision(rules_that_would_fire_again, with_single_firings, is_once=True),
-    Decision(
-        waits.prefers_quiescence,
-        partial(waits.with_quiescence, search=decide_after_waits, is_last=False),
-        (Quiescence,),
-        is_once=True,
-    ),
+    Decision(waits.prefers_quiescence, waits.with_quiescence, (Quiescence,), is_once=True),
     Decision(rules_reading_soft_state, with_soft_reads, (SoftReads,), is_once=True),
     Decision(points_needing_order, with_orders, (OutputDeduplication, Consensus, Queue)),
     Decision(commits.points_needing_commit, commits.with_commits, (AtomicCommit,)),
@@ -128,11 +107,12 @@ DECISIONS: tuple[Decision, ...] = (
     # clients must not be made to end their input.  So this row cannot come earlier.
     Decision(
         waits.needs_quiescence,
-        partial(waits.with_quiescence, search=decide_after_waits, is_last=True),
+        partial(waits.with_quiescence, is_last=True),
         (Quiescence,),
         is_once=True,
     ),
-    # This inserts no mechanism.  It says which line would give rounds in place of an order.
+    # These insert no mechanism.  They explain the orders and refusals that a wait concerns.
+    Decision(waits.has_waits, waits.with_notes_on_waits, is_once=True),
     Decision(waits.may_advise_rounds, waits.with_advice_on_rounds, is_once=True),
 )
 """From the cheapest mechanism to the dearest, unless a comment says otherwise."""

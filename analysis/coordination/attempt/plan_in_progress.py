@@ -105,6 +105,10 @@ class PlanAttempt:
     """The roles at which a seal does not help."""
     unproved: set[RoleAndRule] = field(default_factory=set)
     """The rules whose known race an insertion has removed, but without a proof."""
+    stream: frozenset[str] = frozenset()
+    """The collections behind a watermark."""
+    without_time_order: Mapping[str, str] = field(default_factory=dict)
+    """For some roles: why their rules cannot take the stream in the order of time."""
     ledger: list[LedgerEntry] = field(default_factory=list)
     questions: list[Question] = field(default_factory=list)
 
@@ -143,10 +147,6 @@ class PlanAttempt:
             unsealed={*self.unsealed},
             unproved={*self.unproved},
         )
-
-    def as_successor_of(self, other: PlanAttempt) -> PlanAttempt:
-        """Return this attempt as the one that goes on with the task of another."""
-        return replace(self, start=other.start, request=other.request)
 
     def insertions_of[InsertionType: Insertion](
         self, kind: type[InsertionType]

@@ -1,24 +1,24 @@
 """Chooses the waits for windows and rounds, and says in a plan what they do.
 
 `analysis/streams` inserts them.  A program with a watermark always gets its waits, before any other
-mechanism, and the order of time before the order of arrival.  If the prover objects to the order of
-time, the plan does without it, and warns.
+mechanism, and the order of time before the order of arrival.
 
 Rounds and quiescence wait for the end of all input.  So they replace an order, whose results depend
 on timing, only if the program says when its input ends, or if a final output needs them.
 
 Nothing else is inserted for a rule that waits or feeds a wait.  So the prover judges these rules
-as soon as the waits are inserted: see `_objections`.  Rounds and quiescence may also keep another
-rule from its order, which shows only when that order is tried.  The prover then objects to them.
+as soon as the waits are inserted: see `_objections`.  That decides whether a wait is inserted.
+The table then goes on with the program that has the waits.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from itertools import chain
 
 from bloomish import ir
 from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.attempt.plan_in_progress import (
+    LOSSES,
     AnalysedDeployment,
     PlanAttempt,
     PlanRequest,
@@ -54,7 +54,6 @@ from bloomish.analysis.coordination.waits.stream_wait_editing import (
 )
 from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph
-from bloomish.analysis.points_of_order import PointKind
 from bloomish.analysis.streams.min_time_rewrite import with_earliest_rows
 from bloomish.analysis.streams.monotone_time_functions import choice_names
 from bloomish.analysis.streams.order_dependent_rules import order_dependent_rules
@@ -76,7 +75,6 @@ from bloomish.analysis.verdicts.verdict_selection import FLAGGED
 from bloomish.ir.text import expr_text
 from bloomish.notation.cluster import CompiledCluster
 
-Search = Callable[[AnalysedDeployment, PlanRequest], PlanAttempt]
 ROUNDS = (
     "a rule may act on a round before all its rows have come. If the input ends, declare `done = "
     'input(yes=bool)` and `assume("ends", done)`: then each round waits for the one before'
@@ -116,11 +114,8 @@ def may_have_rounds(attempt: PlanAttempt) -> bool:
     return _is_a_batch(attempt) and bool(attempt.open_points)
 
 
-def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
-    """Insert the waits of a program with a watermark.  The order of time comes first.
-
-    `search` then inserts all other mechanisms.
-    """
+def with_windows(empty: PlanAttempt) -> PlanAttempt:
+    """Insert the waits of a program with a watermark.  The order of time comes first."""
     start = empty.start
     request = empty.request
     is_narrow = empty.request.kept.takes_first_windows
@@ -151,42 +146,33 @@ def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
     if roles != racing and _objections(form):
         # A missing row must not get a program refused.  Without the wait, the plan warns.
         form = min(form, form_with(racing), key=_count_objections)
-    unordered = {**form[0].unordered}
-    best = _attempt_after_waits(start, form, request, search, Watermark)
-    if _gets_order_of_arrival(flow, form):
-        # A later mechanism may yet settle the objection, so only the finished plans can tell.
-        plain = _attempt_after_waits(start, without := form_with(()), request, search, Watermark)
-        is_better = _count_flagged_rules(plain) < _count_flagged_rules(best)
-        if is_better and not _final_outputs_with_verdict(plain.result, FLAGGED):
-            left = "; ".join(f"{point.rule}: {why}" for point, why in _objections(form).items())
-            best, form, unordered = plain, without, dict.fromkeys(roles, left) | unordered
-    best.proposals += _reclaiming_proposals(flow, form[0])
-    ids = {flow.ids[name] for name in stream}
-    for place, insertion in enumerate(best.insertions):
-        if isinstance(insertion, Order) and not ids.isdisjoint(insertion.entries):
-            timeless = ", ".join(entry for entry in insertion.entries if entry not in ids)
+    attempt = _attempt_with_waits(start, form, request, Watermark)
+    attempt.proposals += _reclaiming_proposals(flow, form[0])
+    attempt.stream = frozenset(flow.ids[name] for name in stream)
+    attempt.without_time_order = form[0].unordered
+    return attempt
+
+
+def has_waits(attempt: PlanAttempt) -> bool:
+    return not attempt.request.may_wait
+
+
+def with_notes_on_waits(attempt: PlanAttempt) -> PlanAttempt:
+    """Say which rules the waits leave flagged, and which rows of a stream lack the order of time."""
+    for point in attempt.unguarded:
+        if why := attempt.request.refused.get(at := role_and_rule_of(point)):
+            attempt.refusals[at] = InsertionRefusal(point.id, point.rule, point.span, why)
+    stream, unordered = attempt.stream, attempt.without_time_order
+    for place, insertion in enumerate(attempt.insertions):
+        if isinstance(insertion, Order) and not stream.isdisjoint(insertion.entries):
+            timeless = ", ".join(entry for entry in insertion.entries if entry not in stream)
             why = f"{timeless} has no time" if timeless else unordered.get(insertion.role, "")
             warning = ARRIVAL + (f". They cannot have the order of time: {why}" if why else "")
-            best.insertions[place] = replace(
+            attempt.insertions[place] = replace(
                 insertion, warning=warning + GIVE_A_TIME * bool(timeless)
             )
-    _add_refusal_reasons(best, {role: f"{NO_ORDER}: {why}" for role, why in unordered.items()})
-    return best
-
-
-def _gets_order_of_arrival(flow: StreamGraph, form: Form) -> bool:
-    """Return whether the prover objects to the order of time, and another order may do.
-
-    None does for a final output that needs all rows.  Only a known race outweighs such an output.
-    """
-    queues = form[0].queues
-    points = _objections(form) if queues else {}
-    own = {point for point in points if any(point.role == queue.role for queue in queues)}
-    if not own or any(point.kind == PointKind.FINAL_OUTPUT.value for point in points):
-        return False
-    races = analyse_deployment(form[0].deployed).report.races.unguarded
-    ordered = (rule_node for queue in queues for rule_node in queue.rules)
-    return not (own.isdisjoint(races) and _shrinking_final_outputs(flow, ordered))
+    _add_refusal_reasons(attempt, {role: f"{NO_ORDER}: {why}" for role, why in unordered.items()})
+    return attempt
 
 
 def _shrinking_final_outputs(flow: StreamGraph, rules: Iterable[RuleNode]) -> list[str]:
@@ -270,7 +256,7 @@ def _lacks_an_end(waiting: DeploymentWithWaits) -> bool:
     return any(name.name == END for name in waiting.ends)
 
 
-def with_rounds(attempt: PlanAttempt, search: Search) -> PlanAttempt:
+def with_rounds(attempt: PlanAttempt) -> PlanAttempt:
     """Insert rounds if a final output needs them, or if their input ends and they spare an order.
 
     A seal is cheaper, so the rules that it can settle are no reason.
@@ -281,7 +267,7 @@ def with_rounds(attempt: PlanAttempt, search: Search) -> PlanAttempt:
     now = attempt.result
     flow = StreamGraph(attempt.start.deployed.deployment)
     finals = _shrinking_final_outputs(flow, (wait.stated for wait in first[0].waits))
-    is_final = not {*finals}.isdisjoint(_final_outputs_with_verdict(now, FLAGGED))
+    is_final = not {*finals}.isdisjoint(_flagged_final_outputs(now))
     if _lacks_an_end(first[0]) and not is_final:
         return attempt
     rules = _rules_without_order(first[0])
@@ -295,8 +281,7 @@ def with_rounds(attempt: PlanAttempt, search: Search) -> PlanAttempt:
     left = analyse_deployment(form[0].deployed).report.unguarded
     if not is_final and any(point.role in roles for point in left):
         return attempt
-    rounds = _attempt_after_waits(attempt.start, form, attempt.request, search, Rounds)
-    return attempt if is_final and _has_race(rounds) else rounds
+    return _attempt_with_waits(attempt.start, form, attempt.request, Rounds)
 
 
 def may_advise_rounds(attempt: PlanAttempt) -> bool:
@@ -321,7 +306,7 @@ def needs_quiescence(attempt: PlanAttempt) -> bool:
     # If the input ends job by job, quiescence would come only once.
     programs = (role.program for role in attempt.start.deployed.deployment.roles)
     by_jobs = any(one.kind == "ends" and one.key for each in programs for one in each.assumptions)
-    return not by_jobs and bool(_final_outputs_with_verdict(attempt.result, FLAGGED))
+    return not by_jobs and bool(_flagged_final_outputs(attempt.result))
 
 
 def prefers_quiescence(attempt: PlanAttempt) -> bool:
@@ -333,14 +318,13 @@ def prefers_quiescence(attempt: PlanAttempt) -> bool:
     )
 
 
-def _final_outputs_with_verdict(result: AnalysedDeployment, word: str) -> list[str]:
-    """Return the final outputs that have this verdict."""
+def _flagged_final_outputs(result: AnalysedDeployment) -> list[str]:
     nodes = result.inference.system.nodes
-    found = (verdict.collection for verdict in result.report.verdicts if verdict.word == word)
+    found = (verdict.collection for verdict in result.report.verdicts if verdict.word == FLAGGED)
     return [id for id in found if id in nodes and nodes[id].collection.final]
 
 
-def with_quiescence(attempt: PlanAttempt, search: Search, is_last: bool) -> PlanAttempt:
+def with_quiescence(attempt: PlanAttempt, is_last: bool = False) -> PlanAttempt:
     """Let the program as it is written wait for quiescence, unless the prover objects.
 
     No wait can stand behind a seal or an order, so those that `attempt` has are left out.  If no
@@ -352,14 +336,12 @@ def with_quiescence(attempt: PlanAttempt, search: Search, is_last: bool) -> Plan
     except CannotWait as fault:
         why = str(fault)
     else:
+        rest = _attempt_with_waits(start, form, attempt.request, Quiescence)
+        rest.insertions += rewrites
         points = [*_objections(form)]
-        if is_last or not points:
-            rest = _attempt_after_waits(start, form, attempt.request, search, Quiescence)
-            rest.insertions[1:1] = rewrites
-            points = [*rest.unguarded]
-            adds_no_gap = _has_race(attempt) or len(points) <= len(attempt.unguarded)
-            if adds_no_gap and not _has_race(rest):
-                return rest
+        if _is_no_worse(rest, points, attempt) if is_last else not points:
+            return rest
+        points = points or [*rest.unguarded]
         why = "; ".join(f"{point.rule}: {point.why}" for point in points) + IN_A_CYCLE
     if is_last:
         roles = attempt.start.deployed.deployment.roles
@@ -367,14 +349,15 @@ def with_quiescence(attempt: PlanAttempt, search: Search, is_last: bool) -> Plan
     return attempt
 
 
-def _count_flagged_rules(attempt: PlanAttempt) -> tuple[int, int]:
-    """Count the known races that an attempt leaves, and all flagged rules."""
-    report = attempt.result.report
-    return len(report.races.unguarded), len(report.unguarded)
+def _is_no_worse(rest: PlanAttempt, objections: Sequence[Point], attempt: PlanAttempt) -> bool:
+    """Return whether quiescence may replace the insertions of an attempt.
 
-
-def _has_race(attempt: PlanAttempt) -> bool:
-    return bool(attempt.result.report.races.unguarded)
+    An attempt without a race can run.  It gives way only if the wait leaves no race to later rows.
+    """
+    races = [point for point in rest.result.report.races.unguarded if point.kind not in LOSSES]
+    if attempt.result.report.races.unguarded:
+        return {*races}.isdisjoint(objections)
+    return not races and len(objections) <= len(attempt.unguarded)
 
 
 def _prepared_for_quiescence(attempt: PlanAttempt) -> tuple[AnalysedDeployment, list[Insertion]]:
@@ -419,27 +402,18 @@ def _rules_without_order(waiting: DeploymentWithWaits) -> dict[RoleAndRule, str]
     return {(rule_node.role, rule_node.rule.name): why for rule_node, why in reasons.items()}
 
 
-def _attempt_after_waits(
-    start: AnalysedDeployment,
-    form: Form,
-    request: PlanRequest,
-    search: Search,
-    mechanism: type[Wait],
+def _attempt_with_waits(
+    start: AnalysedDeployment, form: Form, request: PlanRequest, mechanism: type[Wait]
 ) -> PlanAttempt:
-    """Go on from the program with its waits, and let the table decide its other points."""
+    """Return an attempt that begins with the waits, and has the program's other points open."""
     waiting, keys = form
-    refused = _rules_without_order(waiting)
     waits = analyse_deployment(waiting.deployed) if waiting.waits or waiting.queues else start
-    best = search(waits, replace(request, refused=refused))
-    own = [_wait_insertion(start, waiting, keys, mechanism)] if waiting.waits else []
-    best.insertions[:0] = [
-        *(_time_order_insertion(start, waiting, queue) for queue in waiting.queues),
-        *own,
-    ]
-    for point in best.unguarded:
-        if why := refused.get(at := (point.role, point.rule)):
-            best.refusals[at] = InsertionRefusal(point.id, point.rule, point.span, why)
-    return best
+    request = replace(request, refused=_rules_without_order(waiting), may_wait=False)
+    attempt = PlanAttempt.begin(waits, request)
+    attempt.insertions += (_time_order_insertion(start, waiting, queue) for queue in waiting.queues)
+    if waiting.waits:
+        attempt.insertions.append(_wait_insertion(start, waiting, keys, mechanism))
+    return attempt
 
 
 def _reclaiming_proposals(flow: StreamGraph, waiting: DeploymentWithWaits) -> Iterator[Proposal]:
