@@ -18,10 +18,10 @@ see `component_plans.py`.
 
 A plan is made a second time for four reasons, which show only in the finished plan:
 
-- It is refused, or waits for quiescence, because a read has got an order.  The read gets a seal.
 - It takes a message apart that the rules need whole.  Only the queue or log says which messages
   these are.  They stay apart if the prover or the audit objects to whole ones.
 - It lacks a log or a queue that a store has, because the author has since accepted the race.
+- `--with` forces a mechanism, and the plan of the whole is refused.  Each component then gets one.
 - It has several logs or commits, so each needs a name: see `plan/mechanism_names.py`.
 
 Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020).
@@ -70,13 +70,12 @@ from bloomish.analysis.coordination.plan.rule_locations import RuleLocations
 from bloomish.analysis.coordination.plan.stored_plan import StoredPlan
 from bloomish.analysis.coordination.plan_checks import check_plan
 from bloomish.analysis.coordination.questions.whole_messages import messages_split_by
-from bloomish.analysis.coordination.seal.seal_selection import ordered_reads
 from bloomish.analysis.coordination.subtraction.periodic_commands import (
     with_bounded_periodic_commands,
 )
 from bloomish.analysis.coordination.subtraction.subtracting_pass import subtract
 from bloomish.analysis.coordination.subtraction.volatile_commands import with_volatile_commands
-from bloomish.analysis.coordination.waits.mechanism import Quiescence
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.ghost_collections import without_ghosts
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.verdicts.accepted_races import without_accepting_lines
@@ -118,7 +117,7 @@ def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Co
 
 
 def _plan_of_all(deployed: CompiledCluster, request: PlanRequest) -> Coordinated:
-    by_components = partial(joined_plans, deployed, request, coordinate_as_one)
+    by_components = partial(joined_plans, deployed, request, _plan_component)
     if request.kept.queue_paths or not request.option:
         return by_components() or coordinate_as_one(deployed, request)
     # All stores with `--with` have the plan of the whole.
@@ -129,7 +128,14 @@ def _plan_of_all(deployed: CompiledCluster, request: PlanRequest) -> Coordinated
 @sharing_analyses()
 def coordinate_as_one(deployed: CompiledCluster, request: PlanRequest) -> Coordinated:
     """Insert coordination into all components of a deployment together."""
-    written = analyse_deployment(deployed)
+    before = analyse_deployment(deployed).labelled_report()  # its points have the ids of `check`
+    found = _plan_component(deployed, request)
+    return replace(found, plan=renumbered(found, before, found.after), before=before)
+
+
+@sharing_analyses()
+def _plan_component(deployed: CompiledCluster, request: PlanRequest) -> Coordinated:
+    """Return a plan whose `before` is the report on the rules with durable tables."""
     start = analyse_deployment(with_lasting_tables(deployed))
     if start.report.status and not solver_version():
         raise BloomishError(
@@ -140,10 +146,8 @@ def coordinate_as_one(deployed: CompiledCluster, request: PlanRequest) -> Coordi
     if start.inference.system.accepting_lines and _lacks_stored_order(found.plan, request):
         # A store keeps its log, even if the author has since accepted the race that it settles.
         return _plan_of_all(without_accepting_lines(deployed), request)
-    before = written.labelled_report()  # its points have the ids of `check`
-    plan = renumbered(found, before, found.after)
-    asked = (*plan.questions, *about_marks_of_a_start(written.inference.system))
-    return replace(found, plan=replace(plan, questions=asked), before=before)
+    asked = (*found.plan.questions, *about_marks_of_a_start(AnalysisGraph(deployed.deployment)))
+    return replace(found, plan=replace(found.plan, questions=asked))
 
 
 def _plan_with_whole_messages(start: AnalysedDeployment, request: PlanRequest) -> Coordinated:
@@ -171,7 +175,7 @@ def _is_no_worse(bundled: Coordinated, split: Coordinated) -> bool:
 
 
 def _audited_plan(start: AnalysedDeployment, request: PlanRequest) -> Coordinated:
-    found = _plan_with_reads(start, request)
+    found = _finish_result(start, decide(start, request))
     if not found.runs:
         return found
     return replace(found, needs=audit(plan_data(start.deployed.deployment, found, request)))
@@ -181,18 +185,6 @@ def _lacks_stored_order(plan: CoordinationPlan, request: PlanRequest) -> bool:
     logs = {insertion.role for insertion in plan.insertions if insertion.has_log}
     queues = {insertion.role for insertion in plan.insertions if insertion.has_queue}
     return not (logs.issuperset(request.kept.logs) and request.kept.queues.keys() <= logs | queues)
-
-
-def _plan_with_reads(start: AnalysedDeployment, request: PlanRequest) -> Coordinated:
-    """Return the plan.  Its reads get a seal if an order for them would get the program refused."""
-    decided = decide(start, request)
-    found = _finish_result(start, decided)
-    waits = bool(decided.insertions_of(Quiescence))
-    if (found.runs and not waits) or not ordered_reads(PlanAttempt.begin(start, request)):
-        return found
-    sealing = replace(request, seals_reads=True)
-    sealed = _finish_result(start, decide(start, sealing))
-    return sealed if sealed.runs and any(step.do == "seals" for step in sealed.steps) else found
 
 
 def plan_data(original: ir.Deployment, result: Coordinated, request: PlanRequest) -> PlanData:

@@ -47,8 +47,8 @@ _SHARED: ContextVar[deque[Analysis] | None] = ContextVar("analyses", default=Non
 
 @contextmanager
 def sharing_analyses() -> Iterator[None]:
-    """Within the `with` block, let `analysis_of` reuse its results."""
-    before = _SHARED.set(deque(maxlen=MOST_ANALYSES))
+    """Within the `with` block, let `analysis_of` reuse its results, and those of outer blocks."""
+    before = _SHARED.set(deque(_SHARED.get() or (), maxlen=MOST_ANALYSES))
     try:
         yield
     finally:

@@ -611,13 +611,14 @@ class _LogInserter:
             deployed = _with_snapshotted_tables(deployed, after, role, paths, trial.key)
         inserted = tuple(dict.fromkeys(added_rule_names(before, deployed)))
         # A rule with an aggregate submits a list of nodes, even if that is the whole roster.
-        visits = options.channel_guarantees.message_paths.visits_at_role(role, trial.entries)
+        meant = partial(options.channel_guarantees.original_channels, self.inference.system)
+        visits = options.channel_guarantees.message_paths.visits_at_role(role, meant(trial.entries))
         to_all = {one.arrival for one in visits} - {
             one.arrival
             for one in visits
             if one.at.kind != "every" or any(cause.at == one.at for cause in one.causes)
         }
-        entries = [entry for entry in trial.entries if entry not in to_all]
+        entries = [entry for entry in trial.entries if not to_all.issuperset(meant([entry]))]
         apart = _replica_specific_entries(after, role, paths[0], trial.sending, entries)
         order = replace(self._describe(trial, reasons, together), inserted=inserted, apart=apart)
         if isinstance(order, Queue) and order.siblings:

@@ -33,14 +33,18 @@ from bloomish.analysis.coordination.seal.stream_producers import (
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, CollectionNode
 from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.monotonicity_modes import CONST, EVENT
+from bloomish.analysis.points_of_order import PointKind
 from bloomish.ir.seal_ends import is_inserted_end
+
+QUESTIONS = (PointKind.LATCH.value, PointKind.EXPORT.value, PointKind.FINAL_OUTPUT.value)
+"""Kinds of points that ask whether all rows have come."""
+SEALABLE = (*QUESTIONS, PointKind.PARTIAL_TOTAL.value)
 
 
 def would_wait_for_ever(inference: Inference, point: Point, request: PlanRequest) -> bool:
     """Return whether a point gets no seal, because that seal would wait for all clients.
 
-    A write keeps the seal that a store has, because that seal may hold rows.  For reads, see
-    `PlanRequest.seals_reads`.
+    A write keeps the seal that a store has, because that seal may hold rows.
     """
     wait = wait_of(inference, point)
     if wait is None or wait.is_final:

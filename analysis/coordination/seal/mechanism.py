@@ -13,7 +13,11 @@ from bloomish.analysis.coordination.seal.end_warnings import (
     merged_result_warnings,
     unused_end_warnings,
 )
-from bloomish.analysis.coordination.seal.undeclared_ends import AwaitedEnd, questions_about_ends
+from bloomish.analysis.coordination.seal.undeclared_ends import (
+    AwaitedEnd,
+    ends_of_refused_reads,
+    questions_about_ends,
+)
 from bloomish.analysis.coordination.seal.watermark_advice import end_of_input_warning
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 
@@ -116,6 +120,7 @@ class Seal(Mechanism):
             ends = [end for seal in attempt.insertions_of(Seal) for end in seal.ends]
             findings.broken_guarantees += merged_result_warnings(attempt, ends)
             findings.broken_guarantees += unused_end_warnings(attempt, ends)
+            ends += ends_of_refused_reads(attempt)
             attempt.note(questions_about_ends(attempt.result.inference.system, ends))
 
     def finalize(self, attempt: PlanAttempt) -> Self:

@@ -29,7 +29,12 @@ from bloomish.analysis.coordination.facts.same_tick_joins import (
     messages_separated_by_log,
 )
 from bloomish.analysis.coordination.plan.coordination_plan import InsertionResult
-from bloomish.analysis.coordination.seal.blocked_reads import wait_of, would_wait_for_ever
+from bloomish.analysis.coordination.seal.blocked_reads import (
+    QUESTIONS,
+    SEALABLE,
+    wait_of,
+    would_wait_for_ever,
+)
 from bloomish.analysis.coordination.seal.mechanism import Seal
 from bloomish.analysis.coordination.seal.other_readers import collections_read_by
 from bloomish.analysis.coordination.seal.seal_insertion import (
@@ -40,9 +45,6 @@ from bloomish.analysis.coordination.seal.seal_insertion import (
 from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.points_of_order import PointKind
 from bloomish.ir.seal_ends import is_inserted_end
-
-QUESTIONS = (PointKind.LATCH.value, PointKind.EXPORT.value, PointKind.FINAL_OUTPUT.value)
-"""Kinds of points that ask whether all rows have come."""
 
 
 def points_needing_seals(attempt: PlanAttempt) -> list[Point]:
@@ -92,12 +94,12 @@ def _is_asked_after_declared_end(attempt: PlanAttempt, point: Point) -> bool:
     return wait.has_grouping_request and wait.has_declared_inputs
 
 
-def ordered_reads(attempt: PlanAttempt) -> list[Point]:
+def _ordered_reads(attempt: PlanAttempt) -> list[Point]:
     """Return the points that take the rows so far, although they could be sealed."""
     if attempt.request.option or attempt.request.seals_reads:
         return []
     inference = attempt.result.inference
-    points = (point for point in attempt.open_points if point.kind in QUESTIONS or _is_batch(point))
+    points = (point for point in attempt.open_points if point.kind in SEALABLE)
     return [one for one in points if (wait := wait_of(inference, one)) and wait.takes_rows_so_far]
 
 
@@ -165,7 +167,7 @@ def _seals_for(attempt: PlanAttempt, points: Sequence[Point], coarse: Set[str]) 
         now.inference,
         points,
         coarse,
-        ordered_reads(attempt),
+        _ordered_reads(attempt),
         bool(attempt.request.option),
     )
     beside = {id for seal in step.insertions if isinstance(seal, Seal) for id in seal.beside}
@@ -218,7 +220,7 @@ def _sealed_roles_needing_order(attempt: PlanAttempt) -> set[str]:
     seals = attempt.insertions_of(Seal)
     roles = {seal.role for seal in seals}
     meant = {seal.role for seal in seals if any(end.is_meant for end in seal.ends)}
-    reads = ordered_reads(attempt)
+    reads = _ordered_reads(attempt)
     points = [
         point
         for point in attempt.open_points

@@ -4,9 +4,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from bloomish import ir
+from bloomish.analysis.coordination.attempt.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.intent.declared_intent import assume_line_text
 from bloomish.analysis.coordination.plan.ledger import Answer, Question
-from bloomish.analysis.coordination.seal.blocked_reads import Wait
+from bloomish.analysis.coordination.seal.blocked_reads import SEALABLE, Wait, wait_of
 from bloomish.analysis.dependency_graph_queries import AnalysisGraph, CollectionNode
 
 
@@ -43,6 +44,17 @@ class AwaitedEnd(NamedTuple):
     @property
     def is_meant(self) -> bool:
         return self.is_final or not self.undeclared
+
+
+def ends_of_refused_reads(attempt: PlanAttempt) -> Iterator[AwaitedEnd]:
+    """Yield the ends that would give a seal to the reads which no order has settled."""
+    start = attempt.start
+    racing = {point.role for point in attempt.result.report.races.unguarded}
+    for point in start.report.unguarded:
+        if point.role in racing and point.kind in SEALABLE:
+            wait = wait_of(start.inference, point)
+            if wait and wait.takes_rows_so_far and not wait.endless_inputs:
+                yield AwaitedEnd.of(wait)
 
 
 def questions_about_ends(system: AnalysisGraph, ends: Sequence[AwaitedEnd]) -> Iterator[Question]:

@@ -158,7 +158,7 @@ def has_waits(attempt: PlanAttempt) -> bool:
 
 
 def with_notes_on_waits(attempt: PlanAttempt) -> PlanAttempt:
-    """Say which rules the waits leave flagged, and which rows of a stream lack the order of time."""
+    """Say which rules the waits leave flagged, and which rows lack the order of time."""
     for point in attempt.unguarded:
         if why := attempt.request.refused.get(at := role_and_rule_of(point)):
             attempt.refusals[at] = InsertionRefusal(point.id, point.rule, point.span, why)

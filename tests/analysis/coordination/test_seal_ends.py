@@ -282,13 +282,16 @@ def test_the_order_for_a_read_also_serves_an_event_on_the_same_channel():
     assert (mechanisms(made), made.status) == ({"local order"}, 0)
 
 
-def test_a_read_that_cannot_have_an_order_keeps_its_seal_and_is_asked_about():
+def test_a_read_that_cannot_have_an_order_is_asked_about():
     over = 'over = input(k=int); assume("ends", over, key="k")'
     everything = "answer(x, 0, count()) <~ asked(_, x, _, _) & gone(k, v)"
     client = f"b(x, k, v) <~ drop(k, v) & servers(x); noted(k, v) <= answer(_, k, v); {over}"
     server = f"gone(k, v) <= b(_, k, v); {everything}; {READS['a count in a view'][1]}"
     made = coordinate(likes(client, server))
-    assert made.runs and {question.kind for question in made.plan.questions} == {"end"}
+    (question,) = made.plan.questions
+    assert not made.runs and question.kind == "end"
+    answered = coordinate(likes(f"{client}; {question.lines[0]}", server))
+    assert answered.runs and "seal" in mechanisms(answered)
 
 
 # ------------------------------------------------------------------ questions
