@@ -23,7 +23,8 @@ from bloomish.notation.cluster import CompiledCluster
 
 
 def wants_rewrites(attempt: PlanAttempt) -> bool:
-    return bool(attempt.open_points) and not (attempt.insertions or attempt.request.option)
+    is_untouched = attempt.result is attempt.start  # but for its waits
+    return bool(attempt.open_points) and is_untouched and not attempt.request.option
 
 
 def with_rewrites(attempt: PlanAttempt) -> PlanAttempt:
@@ -36,8 +37,15 @@ def with_rewrites(attempt: PlanAttempt) -> PlanAttempt:
         rewrites.append(rewrite)
     if not rewrites:
         return attempt
-    rewritten = replace(PlanAttempt.begin(now, attempt.request), insertions=rewrites)
-    return rewritten.as_successor_of(attempt)
+    rewritten = PlanAttempt.begin(now, attempt.request)
+    rewritten.insertions += (*attempt.insertions, *rewrites)
+    rewritten.proposals += (one for one in attempt.proposals if not one.point)  # those of a wait
+    return replace(
+        rewritten,
+        start=attempt.start,
+        stream=attempt.stream,
+        without_time_order=attempt.without_time_order,
+    )
 
 
 def apply_one_rewrite(
