@@ -123,6 +123,7 @@ def test_stored_rules_go_with_an_export_and_take_an_edit_after_a_migration(tmp_p
 
 
 @pytest.mark.campaign
+@pytest.mark.usefixtures("starts_with_gaps")
 def test_a_node_that_began_alone_says_so(tmp_path):
     with lone_mover.site(tmp_path) as site:
         site.found("server-0")
@@ -142,7 +143,7 @@ def test_old_exports_keep_their_commit(tmp_path, monkeypatch):
 
 @pytest.mark.campaign
 def test_new_exports_keep_both_commits(tmp_path, monkeypatch):
-    with site_with(tmp_path, SOURCE, *NAMES) as site:
+    with site_with(tmp_path, ANSWERED.removeprefix(HEADER), *NAMES) as site:
         site.start(*NAMES)
         move(site.nodes, 1)
         site.stop(*NAMES)
