@@ -48,7 +48,7 @@ from bloomish.runtime.node.replica.stored_plan import with_stored_plan
 from bloomish.runtime.node.replica.stored_rules import find_stored_rules, own_rules
 from bloomish.runtime.store.errors import MIGRATE, StoreError
 from bloomish.runtime.store.sqlite_database import PROGRAM
-from bloomish.runtime.store.upgrade import saved_note, saved_program
+from bloomish.runtime.store.upgrade import refuse_newer_release, saved_note, saved_program
 from bloomish.runtime.store.window_compatibility import has_same_windows
 from bloomish.targets.program_loading import Target, load
 from bloomish.targets.roles_and_nodes import Roles, target_roles
@@ -90,7 +90,10 @@ def _reporting_store_errors() -> Iterator[None]:
 
 
 def _own_record(file: ClusterFile, name: str, data: Path | None) -> PlanRecord | None:
-    return recorded_plan(data / f"{name}.sqlite") if data and file.spec.coordinate else None
+    if data is None:
+        return None
+    refuse_newer_release(store := data / f"{name}.sqlite")
+    return recorded_plan(store) if file.spec.coordinate else None
 
 
 def _replay_unchanged(
