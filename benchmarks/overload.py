@@ -1,19 +1,22 @@
-"""Overload: the memory of a sender whose receiver is down, and a service under too many calls."""
+"""Overload: the memory of a sender whose receiver is down, and nodes under too many requests."""
 
 import asyncio
 import logging
 import time
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
 from itertools import count
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import Any
 
 import psutil
 
 from benchmarks.row import Row, at_least, at_most, beside
-from bloomish import NodeUnavailable, launch
+from bloomish import NodeUnavailable, asgi, launch
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
+from bloomish.runtime.web.api.routes import Api
 
 log = logging.getLogger(__name__)
 PROGRAMS = Path(__file__).parent / "programs" / "overload.py"
@@ -28,11 +31,16 @@ CALLERS = 8
 NORMAL = 0.1
 """All is normal again when a call of the greedy client takes no more seconds than this."""
 
+Client = Callable[[int], Awaitable[bool]]
+"""Makes a call, and returns whether it was answered."""
+
 
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
     yield from asyncio.run(_backlog(200 if quick else 2_000))
-    yield from asyncio.run(_too_many_calls(5.0 if quick else 20.0))
+    for is_http in (False, True):
+        yield from asyncio.run(_too_many_calls(10.0 if quick else 20.0, is_http))
+    yield asyncio.run(_too_many_inserts(1_000 if quick else 4_000))
 
 
 def _capped(cluster: RunningCluster, name: str) -> psutil.Process:
@@ -84,22 +92,45 @@ async def _backlog(megabytes: int) -> list[Row]:
     ]
 
 
-async def _too_many_calls(seconds: float) -> list[Row]:
+async def _ask(node: RemoteNode, key: int) -> bool:
+    try:
+        await node.ask("put", key)
+    except NodeUnavailable:
+        return False
+    return True
+
+
+async def _post(api: Api, host: str, key: int) -> bool:
+    """Give an application a request as a web server would.  Return whether it was answered."""
+    scope = {"type": "http", "method": "POST", "path": "/put", "query_string": b""}
+    headers = [(b"host", b"localhost"), (b"content-type", b"application/json")]
+    sent: list[Any] = []
+
+    async def receive() -> dict[str, object]:
+        return {"type": "http.request", "body": b'{"key": %d}' % key}
+
+    async def send(message: object) -> None:
+        sent.append(message)
+
+    await api({**scope, "headers": headers, "client": (host, 1)}, receive, send)
+    assert sent[0]["status"] in (200, 503), sent
+    return bool(sent[0]["status"] == 200)
+
+
+async def _too_many_calls(seconds: float, is_http: bool) -> list[Row]:
     """Let one client offer ten times the capacity, while another one calls now and then."""
     keys = count()
     answered: list[float] = []
 
-    async def call(client: RemoteNode) -> float:
+    async def call(client: Client) -> float:
         """Return how long a call has taken.  One that is turned away takes for ever."""
         began = time.monotonic()
-        try:
-            await client.ask("put", next(keys))
-        except NodeUnavailable:
+        if not await client(next(keys)):
             return float("inf")
         answered.append(time.monotonic())
         return answered[-1] - began
 
-    async def keep_calling(client: RemoteNode, end: float, pause: float = 0.0) -> list[float]:
+    async def keep_calling(client: Client, end: float, pause: float = 0.0) -> list[float]:
         waits = []
         while time.monotonic() < end:
             waits.append(await call(client))
@@ -109,7 +140,13 @@ async def _too_many_calls(seconds: float) -> list[Row]:
     with TemporaryDirectory() as folder:
         async with launch(f"{PROGRAMS}:shop", data=folder) as cluster:
             _capped(cluster, "shop-0")
-            greedy, other = [await cluster.connect("shop-0") for _ in range(2)]
+            greedy: Client
+            other: Client
+            if is_http:
+                api = asgi(await cluster.connect("shop-0"))
+                greedy, other = (partial(_post, api, host) for host in ("127.0.0.1", "127.0.0.2"))
+            else:
+                greedy, other = [partial(_ask, await cluster.connect("shop-0")) for _ in range(2)]
             await call(other)
             began = time.monotonic()
             await asyncio.gather(*(keep_calling(greedy, began + 3) for _ in range(CALLERS)))
@@ -131,8 +168,29 @@ async def _too_many_calls(seconds: float) -> list[Row]:
             await asyncio.gather(*calls)
             waits = await modest
     note = f"of {capacity:.0f} calls/s"
+    way = "HTTP" if is_http else "Python"
     return [
-        at_least(f"answered at {OVERLOAD} times the capacity", "%", 100 * share, 70, note=note),
-        at_most("longest wait of another client", "s", max(waits), 1),
-        at_most("until all is normal again", "s", recovery, 5),
+        at_least(
+            f"{way}: answered at {OVERLOAD} times the capacity", "%", 100 * share, 70, note=note
+        ),
+        at_most(f"{way}: longest wait of another client", "s", max(waits), 1),
+        at_most(f"{way}: until all is normal again", "s", recovery, 5),
     ]
+
+
+async def _too_many_inserts(rows: int) -> Row:
+    """Let one client send a burst of slow inserts, while another one inserts now and then."""
+    async with launch(f"{PROGRAMS}:mill") as cluster:
+        greedy, other = [await cluster.connect("mill-0", timeout=120) for _ in range(2)]
+        burst = asyncio.gather(*(greedy.insert("put", [(key,)]) for key in range(rows)))
+        waits: list[float] = []
+        while not burst.done():
+            await asyncio.sleep(0.2)
+            began = time.monotonic()
+            await other.insert("put", [(rows + len(waits),)])
+            waits.append(time.monotonic() - began)
+        await burst
+        assert len(await other.contents("rows")) == rows + len(waits), "rows were lost"
+    return at_most(
+        f"a burst of {rows:,} inserts: longest wait of another client", "s", max(waits), 1
+    )

@@ -1,4 +1,4 @@
-"""The programs of the benchmark of overload: a sender with a backlog, and a slow service."""
+"""The programs of the benchmark of overload: a sender with a backlog, a slow service and a slow program."""
 
 import time
 
@@ -58,5 +58,15 @@ class Shop(Service):
     rows(key, price(key)) <+ put(key)
 
 
+class Mill(Program):
+    """Takes as long for a row as the shop for one run of a call."""
+
+    rows = table(key=int, price=int)
+    put = input(key=int)
+
+    rows(key, price(key)) <= put(key)
+
+
+mill = Cluster(mill=Mill)
 backlog = Cluster(sender=Sender, receiver=Receiver)
 shop = Cluster(shop=Shop)

@@ -190,7 +190,9 @@ class Node:
         loop.on_rejected = absorbing.withdraw
         context.kept = config.sharing.kept
         self._backlogs = NeedlessBacklogs(program, core, transport, schedule, self._repeats)
-        self.admission = Admission(program, core, transport, upkeep, self._backlogs)
+        self.admission = Admission(
+            program, core, transport, upkeep, self._backlogs, loop.schedule_tick
+        )
         loop.lacks_memory_for = self.admission.lacks_memory_for
         self.clients = clients = ClientRequests(
             program, values, self, loop, schedule, traffic, self.observer
@@ -207,7 +209,7 @@ class Node:
         self.copies = StoreCopyServer(context.address, upkeep)
         self.memory = MemoryMonitor(program, self, core, context, loop, self.admission)
         self.holds = BackupBarriers(self)
-        clients.verbs |= self.administration.request_handlers | self.memory.request_handlers
+        clients.verbs |= self.administration.request_handlers
         if disk is None:  # otherwise the storage node has the store
             clients.verbs |= self.copies.request_handlers | self.holds.request_handlers
         context.loop = loop

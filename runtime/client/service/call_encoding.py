@@ -51,6 +51,8 @@ attempt.
 """
 CALLER = "caller()"
 """The option of a call that names its caller.  No parameter can have this name."""
+TURN = "turn()"
+"""The option that names the client whose turn a call uses, if the replica is overloaded."""
 REPEATED = "repeated()"
 """The option that says that an earlier attempt with the same key may still take effect."""
 SORTED = "sorted()"
@@ -384,6 +386,8 @@ class CallAttempts:
         """Why the last reply did not answer the call."""
         self.caller = ""
         """The user for whom the client acts, even if no rule reads it."""
+        self.turn = ""
+        """See `TURN`.  It travels in the column `request`, which the node then replaces."""
         self._key: _IdempotencyKey | None = None
         self._recalls: list[str] = []
         """The ids that this call may have had earlier.
@@ -469,7 +473,7 @@ class CallAttempts:
         if self.signature.has_caller:
             *arguments, caller = arguments
             option = (self._latest, caller) if self.signature.is_query else (*attempt, caller)
-        return [request, self.token.parts, option, *arguments, *self._page]
+        return [request or self.turn, self.token.parts, option, *arguments, *self._page]
 
     def record_no_reply(self) -> None:
         """Note that an attempt was sent, and has no reply."""

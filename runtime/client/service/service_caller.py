@@ -29,6 +29,7 @@ from bloomish.runtime.client.service.call_encoding import (
     DECIDE,
     REPEATED,
     SORTED,
+    TURN,
     CallAttempts,
     Signature,
     callable_inputs,
@@ -132,12 +133,14 @@ class ServiceCaller:
         limit = signature.page_size(named.pop(signature.limit_option, None))
         in_order = named.pop(SORTED, None)
         is_repeated = named.pop(REPEATED, False)
+        turn = named.pop(TURN, "")
         arguments = signature.canonical_arguments(values, named, caller)
         after = signature.page_start(cursor, arguments)
         _check_options(signature, key, latest, timeout)
         id_ = "" if signature.is_query or key is not None else new_call_ids(1)[0]
         attempts = CallAttempts(signature, arguments, token, id_, False, latest, after)
         attempts.caller = caller
+        attempts.turn = turn
         attempts.unanswered = is_repeated
         attempts.limit = limit
         if key is not None:

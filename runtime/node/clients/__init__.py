@@ -7,7 +7,7 @@
 - `reply_packing.py`: packs replies and rows into messages.
 - `pending_questions.py`: matches the rows of outputs with the questions that they answer.
 - `backpressure.py`: limits how many questions of one client a tick takes.
-- `call_queue.py`: lets a service take calls only as fast as it runs them, and turns others away.
+- `call_queue.py`: lets a node take calls and rows only as fast as it runs them.
 - `admission.py`: delays or refuses the inserts for whose effects there is no room.
 - `watched_queries.py`: tells a client when the answer of a query may have changed.
 - `incremental_reads.py`: answers `select` and `program` in short steps between ticks.

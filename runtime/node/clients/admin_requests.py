@@ -179,7 +179,7 @@ class AdminRequests:
             "uptime_seconds": time.monotonic() - self._started,
             "memory_bytes": psutil.Process().memory_info().rss,
             "memory_usage": cast(MemoryStatus, usage._asdict()) if usage else None,
-            "memory_refusal": self._node.memory.refusal_reason,
+            "memory_refusal": self._node.admission.shortage,
             "store_bytes": store.size if store is not None else 0,
             "erasure_bytes": self._upkeep.erasure_bytes,
             "disk_free_bytes": store.free_disk_bytes if store is not None else None,
@@ -202,7 +202,7 @@ class AdminRequests:
             status["pending"] |= core.catch_up.is_busy
         if backlogs := core.delivery.backlogs():
             status["backlogs"] = {peer: backlog[:2] for peer, backlog in backlogs.items()}
-        shortage = self._node.memory.refusal_reason
+        shortage = self._node.admission.shortage
         if refusals := [why for why in self._node.admission.refusals() if why != shortage]:
             status["refusals"] = refusals
         if unreadable := core.unreadable.status():

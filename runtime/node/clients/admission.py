@@ -8,6 +8,10 @@ the channels that feed them.  Those peers brake too, and report further.  No nod
 message for this, so nodes that send to each other cannot block each other.  A report names the
 nodes that it has passed, and so it cannot keep itself alive in a cycle.
 
+A service has only the brakes for memory, and reports them to the members of its log.  Its rules
+turn the calls away, because a repeated call must still get its result: see
+`replica/admission_control.py`.
+
 Only a node that is about to run out of memory also leaves durable messages with their senders.
 """
 
@@ -25,6 +29,7 @@ from bloomish.ir.errors import Message, byte_size_text
 from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.limits import OUTBOX_VARIABLE, outbox_bytes
 from bloomish.ir.pipe_collection_names import UNREADABLE
+from bloomish.ir.service_structure import SERVING
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.log.interface import ADD, GIVE_UP, REMOVE, REPAIR_FROM
 from bloomish.runtime.network.connection_context import ClientConnection, NodeTransport
@@ -36,6 +41,7 @@ from bloomish.runtime.network.framing import (
 )
 from bloomish.runtime.node.catch_up.needless_backlogs import NeedlessBacklogs
 from bloomish.runtime.node.clients.reply_packing import send_reply
+from bloomish.runtime.node.replica.admission_control import CRITICAL_SHORTAGE, SHORTAGE
 from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.step import durable_delivery
@@ -70,7 +76,7 @@ class Brake(NamedTuple):
 
 
 class Admission:
-    """The brakes of one node.  A service has none, because its rules turn calls away."""
+    """The brakes of one node."""
 
     def __init__(
         self,
@@ -79,7 +85,9 @@ class Admission:
         transport: NodeTransport,
         upkeep: StoreMaintenance,
         needless: NeedlessBacklogs,
+        schedule_tick: Callable[[], None],
     ) -> None:
+        self._schedule_tick = schedule_tick
         self._needless = needless
         self._program = program
         self._core = core
@@ -91,11 +99,18 @@ class Admission:
             for collection in program.collections
             if collection.kind == "channel"
         }
+        declared = {one.name for one in core.evaluator.program.collections}
+        levels = (f"{SERVING}.{level}" for level in (SHORTAGE, CRITICAL_SHORTAGE))
+        self._told_rules = {level: "" for level in levels if level in declared}
+        """For each input that tells a service's rules of a shortage: what it has last told them."""
+        if program.service is not None:  # its brakes name these inputs in place of channels
+            self._wires = {level: level for level in self._told_rules}
         self.orders = orders = (
             UNREADABLE,
             *membership_inputs(program, ADD, REMOVE, GIVE_UP, REPAIR_FROM),
         )
-        self._inputs = {one.name for one in program.collections if one.kind == "input"} - {*orders}
+        inputs = (one.name for one in program.collections if one.kind == "input")
+        self._inputs = set() if program.service else {*inputs} - {*orders}
         """The inputs that a brake can stop.  The orders of an operator may be the way out."""
         self._known_feeders: dict[frozenset[str], frozenset[str]] = {}
         self._heard: dict[str, tuple[float, list[Brake]]] = {}
@@ -113,8 +128,16 @@ class Admission:
 
     def refusal_of(self, input: str) -> str:
         """Return why the node takes no rows for an input now, or ""."""
-        brakes = self._brakes() if input in self._inputs else ()
-        return next((one.why for one in brakes if one.why and input in one.stopped), "")
+        return self._first_reason(input) if input in self._inputs else ""
+
+    def _first_reason(self, name: str) -> str:
+        return next((one.why for one in self._brakes() if one.why and name in one.stopped), "")
+
+    @property
+    def shortage(self) -> str:
+        """Why the node refuses what only adds rows, for lack of memory, or ""."""
+        own = (one.why for one in self._shortages)
+        return next(iter(self._told_rules.values()), "") or next(own, "")
 
     def refusals(self) -> list[str]:
         """Return why the node refuses some of its inputs now."""
@@ -137,14 +160,31 @@ class Admission:
         )
 
     def _brakes(self) -> list[Brake]:
-        if self._program.service is not None:
-            return []
-        return [*self._shortages, *self._backlog_brakes(), *self._heard_brakes()]
+        backlogs = () if self._program.service else self._backlog_brakes()
+        return [*self._shortages, *backlogs, *self._heard_brakes()]
 
     # -- memory
 
     def set_shortages(self, short: str, critical: str) -> None:
         """Take the reasons to refuse the inputs that only add rows, and those that also delete."""
+        if self._program.service is None:
+            brakes = self._shortages_of_inputs(short, critical)
+        else:
+            levels = zip(self._told_rules, (short, critical), strict=False)
+            brakes = [Brake({level}, why) for level, why in levels]
+        self._shortages = [brake for brake in brakes if brake.why]
+        self._on_change()
+
+    def _on_change(self) -> None:
+        """Let the rules of a service and the waiting inserts follow the brakes."""
+        for level, told in self._told_rules.items():
+            if bool(why := self._first_reason(level)) != bool(told):
+                self._told_rules[level] = why
+                self._core.evaluator.insert(level, [(why,)])
+                self._schedule_tick()
+        self._transport.context.clients.congestion_changed()
+
+    def _shortages_of_inputs(self, short: str, critical: str) -> list[Brake]:
         spills = self._core.config.resident is not None
         adding = self._feeders(
             one.name
@@ -159,12 +199,10 @@ class Admission:
             if atom.collection != rule.head
         }
         only_adding = adding - triggers - self._feeders(triggers)
-        brakes = Brake(only_adding, short), Brake(adding, critical)
-        self._shortages = [brake for brake in brakes if brake.why]
         self._unaffordable = {
             wire for name, wire in self._wires.items() if critical and name in adding
         }
-        self._transport.context.clients.congestion_changed()
+        return [Brake(only_adding, short), Brake(adding, critical)]
 
     @property
     def checks_each_row(self) -> bool:
@@ -222,14 +260,15 @@ class Admission:
         self, client: ClientConnection, request: int, peer: str, report: Report
     ) -> None:
         context = self._transport.context
-        if context.directory.knows(peer):
+        is_member = peer in self._core.replica.members
+        if is_member if self._program.service else context.directory.knows(peer):
             brakes = [
                 Brake(self._feeders_of_wires(wires), str(why), (*map(str, path), peer))
                 for wires, why, path in report
                 if context.address not in path
             ]
             self._heard[peer] = time.monotonic(), brakes
-            context.clients.congestion_changed()
+            self._on_change()
         send_reply(client, request, None)
 
     def review(self) -> None:
@@ -248,12 +287,12 @@ class Admission:
                     told, told_at = report, time.monotonic()
                     await self._tell_senders(report)
                 await asyncio.sleep(LOOK)
-                self._transport.context.clients.congestion_changed()  # a report may have expired
+                self._on_change()  # a report may have expired
             if told:
                 await self._tell_senders([])
         finally:
             self._reporting = None
-        self._transport.context.clients.congestion_changed()
+        self._on_change()
 
     def _report(self, brakes: Iterable[Brake]) -> Report:
         """Return the brakes that channels feed.  Of equal ones, keep the nearest."""
@@ -272,7 +311,9 @@ class Admission:
             return await request_if_supported(sender, "brakes", context.address, report)
 
         context = self._transport.context
-        await ask_all_nodes(context, [*self._transport.peer_positions()], tell)
+        members = self._core.replica.members - {context.address}
+        peers = members if self._program.service else self._transport.peer_positions()
+        await ask_all_nodes(context, sorted(peers), tell)
 
     def close(self) -> None:
         """Stop reporting."""
@@ -283,7 +324,8 @@ class Admission:
     # -- which rows lead where
 
     def _feeders_of_wires(self, wires: Container[str]) -> frozenset[str]:
-        return self._feeders(name for name, wire in self._wires.items() if wire in wires)
+        names = frozenset(name for name, wire in self._wires.items() if wire in wires)
+        return names if self._program.service else self._feeders(names)
 
     def _feeders(self, collections: Iterable[str]) -> frozenset[str]:
         """Return the collections whose rows can add rows to some others, at this node."""

@@ -1,20 +1,25 @@
-"""Lets a replica of a service take calls only as fast as it can run them.
+"""Lets a node take the calls and rows of its clients only as fast as it can run them.
 
 Calls reach the rules in *portions* of about `STEP` seconds of work.  The next portion begins when
 the last one is answered, or has had its time.  The time that its ticks took corrects the estimated
 cost of its operations.  A call that finds the portion full waits here, and the clients take turns.
+A connection may carry the calls of many clients, as that of a web server does.  It then names the
+client in the column `request`, and each of them has its own turn.
 
 A waiting call has had no effect, so it can still be turned away: when its time is over, or as soon
 as the calls before it are sure to use that time up.  Only new calls of operations and queries wait
 here.  Timers, results of tasks and steps of commits never do.  All calls wait while the replica
 holds other rows than a majority, because its answers would be wrong.
 
+The inserts and questions of a `Program` share such portions.  They have no deadline, so they wait
+in their connections, and are never turned away.
+
 Most calls take microseconds, and the engine reads them without Python.  So an operation is *paced*
 only if it may take long and has not proved to be cheap, or after a long tick.
 """
 
 import asyncio
-from collections import Counter, OrderedDict
+from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from math import inf
@@ -22,7 +27,9 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.errors import Message
+from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.service_structure import REPLY, boundary_input, page_input
+from bloomish.ir.walk import atoms_of, mentions
 from bloomish.operating_system import uptime
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.node.clients.client_session import LONGEST, ClientSession
@@ -104,8 +111,32 @@ class _Portion:
     """The request of its last call, and the number of the last tick and the time before that."""
 
 
+def _first_costs(program: ir.Program) -> dict[str, float]:
+    """Return the seconds that a row may take, for each input that takes the rows of clients."""
+    if program.service is not None:
+        slow = {*long_calls(program)}
+        inputs = [
+            input
+            for one in program.service.operations
+            if one.kind in ("operation", "query")
+            for input in (one.name, page_input(one.name), boundary_input(one.name))
+        ]
+    else:
+        sources = defaultdict[str, list[str]](list)
+        for rule in program.rules:
+            sources[rule.head] += (atom.collection for atom in atoms_of(rule))
+        calling = (rule for rule in program.rules if not rule.origin and mentions(rule, ir.Call))
+        read = (atom.collection for rule in calling for atom in atoms_of(rule))
+        slow = {*reachable_from(read, sources.__getitem__)}
+        inputs = [one.name for one in program.collections if one.kind == "input"]
+    return {input: STEP if input in slow else 0.0 for input in inputs}
+
+
 class CallQueue:
-    """The waiting calls of one replica.  `take` gives a call to the rules."""
+    """The waiting calls of one node.
+
+    `take` gives a call to the rules.  `on_room` tries the requests that `delays` has stopped again.
+    """
 
     def __init__(
         self,
@@ -114,33 +145,25 @@ class CallQueue:
         questions: PendingQuestions,
         ticks: Histogram,
         take: Callable[[str, WaitingCall], None],
+        on_room: Callable[[], None],
     ) -> None:
+        self._on_room = on_room
+        self._is_service = program.service is not None
         self._core = core
         self._questions = questions
         self._ticks = ticks
         self._take = take
         # The reference evaluator takes as long for a small portion as for a large one.
-        service = program.service if core.evaluator.name == "engine" else None
-        operations = service.operations if service else ()
-        slow = long_calls(program)
-        self._costs = {
-            input: STEP if input in slow else 0.0
-            for operation in operations
-            if operation.kind in ("operation", "query")
-            for input in (
-                operation.name,
-                page_input(operation.name),
-                boundary_input(operation.name),
-            )
-        }
+        self._costs = _first_costs(program) if core.evaluator.name == "engine" else {}
         """The estimated seconds of a call, for each input that takes calls of clients."""
-        self._lines: OrderedDict[ClientSession, _Line] = OrderedDict()
+        self._lines: OrderedDict[tuple[ClientSession, str], _Line] = OrderedDict()
+        self._has_delayed = False
         self._portion = _Portion(0.0)
         self._step = STEP
         self._steady = 0
         self._long_ticks = 0
         self._looking: asyncio.TimerHandle | None = None
-        self._paced: set[str] = set()
+        self.paced = frozenset[str]()
         self._update_paced()
 
     def __bool__(self) -> bool:
@@ -157,47 +180,57 @@ class CallQueue:
         return bool(self._costs)
 
     def _update_paced(self) -> None:
-        paced = {input for input, cost in self._costs.items() if cost >= CHEAP}
-        if paced != self._paced:
-            self._paced = paced
+        paced = frozenset(input for input, cost in self._costs.items() if cost >= CHEAP)
+        if paced != self.paced:
+            self.paced = paced
             self._questions.direct_inputs = self._questions.inputs - paced
 
     def notice_long_ticks(self) -> None:
         """Pace all operations if a tick has taken long, because any of them may be the cause."""
         if self._costs and (long := self._ticks.count_above(LONG_TICK)) != self._long_ticks:
             self._long_ticks = long
-            self._costs |= dict.fromkeys(self._costs.keys() - self._paced, STEP)
+            self._costs |= dict.fromkeys(self._costs.keys() - self.paced, STEP)
             self._update_paced()
 
-    def must_wait(self, session: ClientSession, name: str, input: str) -> bool:
-        """Return whether a new call must wait.  If not, the caller must give it to the rules."""
-        if input in self._costs and self.is_outvoted:
-            return True
-        if input not in self._costs or not (input in self._paced or session in self._lines):
+    def must_wait(self, session: ClientSession, input: str) -> bool:
+        """Return whether a new call must wait.  If not, give it to the rules, and `book` it."""
+        if input not in self._costs or not self._is_service:
             return False
-        if self._lines or not self._has_room():
+        if self.is_outvoted or session.waiting_lines:
             return True
-        self._book(session, name, input)
-        return False
+        return input in self.paced and (bool(self._lines) or not self._has_room())
 
-    def add(self, session: ClientSession, name: str, input: str, row: Row, timeout: float) -> None:
-        """Let a call wait.  Its question must be pending."""
+    def delays(self, input: object) -> bool:
+        """Return whether rows for an input of a `Program` must stay in their connection for now."""
+        if self._is_service or not (isinstance(input, str) and input in self.paced):
+            return False
+        if self._has_room():
+            return False
+        self._has_delayed = True
+        self._looking = self._looking or asyncio.get_running_loop().call_later(LOOK, self._release)
+        return True
+
+    def add(
+        self, session: ClientSession, client: str, name: str, input: str, row: Row, timeout: float
+    ) -> None:
+        """Let the call of a client of a session wait.  Its question must be pending."""
         loop = asyncio.get_running_loop()
         now = loop.time()
-        line = self._lines.setdefault(session, _Line())
+        session.waiting_lines += (session, client) not in self._lines
+        line = self._lines.setdefault((session, client), _Line())
         deadline = now + IN_TIME * timeout
         is_overloaded = now - session.refused_at < OVERLOAD
         planned_by = min(deadline, now + SHORT_WAIT) if is_overloaded else deadline
         line.calls[name] = WaitingCall(input, row, uptime(), deadline, planned_by)
         line.inputs[input] += 1
-        session.has_waiting_calls = True
         self._looking = self._looking or loop.call_later(LOOK, self._release)
 
     def withdraw(self, session: ClientSession, name: str) -> None:
         """Turn a call away if it waits, because its client's time is over."""
-        if session in self._lines and name in self._lines[session].calls:
-            self._lines[session].pop(name)
-            self._turn_away([name])
+        for (owner, _), line in self._lines.items():
+            if owner is session and name in line.calls:
+                line.pop(name)
+                self._turn_away([name])
 
     def close(self) -> None:
         """Give no more calls to the rules."""
@@ -206,9 +239,12 @@ class CallQueue:
 
     # -- portions
 
-    def _book(self, session: ClientSession, name: str, input: str) -> None:
+    def book(self, session: ClientSession, name: str, input: str, rows: int = 1) -> None:
+        """Note that the rules have got the rows of a request, if they count for the portion."""
+        if input not in self._costs or not (input in self.paced or self._lines):
+            return
         portion = self._portion
-        portion.booked += self._costs[input]
+        portion.booked += self._costs[input] * rows
         portion.inputs.add(input)
         portion.calls[session] += 1
         portion.has_used_a_quota |= portion.calls[session] >= session.quota.size
@@ -234,12 +270,15 @@ class CallQueue:
         spent = self._ticks.seconds - portion.seconds_before
         factor = max(spent / (portion.booked or CHEAP), 1 / GROWTH)
         # While no call waits, a portion may last for hours, and its ticks do much other work.
-        most = inf if self._lines else STEP
+        is_awaited = self._lines or self._has_delayed
+        self._has_delayed = False
+        most = inf if is_awaited else STEP
         for input in portion.inputs:
             self._costs[input] = min(max(self._costs[input], CHEAP / GROWTH) * factor, most)
         if not self._lines:
-            self._step, self._steady = STEP, 0
             self._update_paced()
+        if not is_awaited:
+            self._step, self._steady = STEP, 0
             return
         if portion.calls.total() == 1:
             # A tick may take long however few calls it has.  Small portions would waste that time.
@@ -253,20 +292,23 @@ class CallQueue:
         """Give the rules one call of each client in turn, while the portion has room."""
         loop = asyncio.get_running_loop()
         while self._lines and not self.is_outvoted and self._has_room():
-            session, line = next(iter(self._lines.items()))
-            self._lines.move_to_end(session)
+            key, line = next(iter(self._lines.items()))
+            session = key[0]
+            self._lines.move_to_end(key)
             if line.calls:
                 call = line.pop(name := next(iter(line.calls)))
                 longest = LONGEST if session.client is not None else ORPHANED
                 if loop.time() > call.deadline or uptime() - call.arrival > longest:
                     self._turn_away([name])
                 elif name in self._questions:  # otherwise its client has given up
-                    self._book(session, name, call.input)
+                    self.book(session, name, call.input)
                     self._take(name, call)
             if not line.calls:
-                del self._lines[session]
-                session.has_waiting_calls = False
+                del self._lines[key]
+                session.waiting_lines -= 1
         self._looking = loop.call_later(LOOK, self._release) if self._lines else None
+        if not self._is_service:
+            self._on_room()
 
     # -- refusals
 
@@ -279,14 +321,17 @@ class CallQueue:
         ]
         total = sum(works)
         names = []
-        for (session, line), whole in zip(self._lines.items(), works, strict=True):
+        first_turns = 0.0
+        for ((session, _), line), whole in zip(self._lines.items(), works, strict=True):
             before = whole
             while line.calls:
                 name, call = next(reversed(line.calls.items()))
                 before -= self._costs[call.input]
                 # Clients take turns, so no other one gets more done meanwhile than this one.
-                others = min(total - whole, before * (len(works) - 1))
-                if now + before + others <= call.planned_by or len(line.calls) == 1:
+                others = min(total - whole, first_turns + before * (len(works) - 1))
+                is_next = len(line.calls) == 1 and not first_turns
+                if now + before + others <= call.planned_by or is_next:
+                    first_turns += self._costs[next(iter(line.calls.values())).input]
                     break
                 line.pop(name)
                 session.refused_at = now

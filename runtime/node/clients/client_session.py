@@ -59,8 +59,8 @@ class ClientSession:
         They are not packed, so a large value is in memory once, however many answers have it.
         """
         self.quota = Quota()
-        self.has_waiting_calls = False
-        """Whether calls wait in `call_queue.py`, so that no later one may overtake them."""
+        self.waiting_lines = 0
+        """How many of its lines of calls wait in `call_queue.py`.  No call may overtake them."""
         self.refused_at = -inf
         """When that queue has last turned away a call because too many wait."""
         self.open_questions = OpenQuestions(lambda: count_open(self))
@@ -68,7 +68,7 @@ class ClientSession:
     @property
     def current_question_quota(self) -> int:
         """How many questions the engine may take at once."""
-        return 0 if self.open_questions.refuses or self.has_waiting_calls else self.quota.size
+        return 0 if self.open_questions.refuses or self.waiting_lines else self.quota.size
 
     def waits(self, request: int, seconds: float) -> None:
         """Note the client's time-out in `seconds`, for its questions from `request` on."""

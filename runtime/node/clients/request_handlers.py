@@ -8,7 +8,7 @@ first gets the current rows, and then what each tick adds and removes, in one me
 Requests are handled in the order in which a client makes them, and `insert_turns.py` lets its
 inserts take effect in that order.  If the queue to some peer is full, inserts wait.  If clients
 have much to read, requests for contents wait.  The node reads nothing more from a client whose
-request waits.  `backpressure.py` bounds its questions, and `call_queue.py` the calls of a service.
+request waits.  `backpressure.py` bounds its questions, and `call_queue.py` the work of a tick.
 
 docs/reference/wire.md has the requests of ordinary clients.  These serve operators and replicas:
 
@@ -265,8 +265,13 @@ class ClientRequests:
         """Collections that have current rows, not only events."""
         self.traffic = traffic
         self.questions = PendingQuestions(program, self._views, traffic.latencies.answer, traffic)
-        self._calls = CallQueue(
-            program, node.core, self.questions, traffic.latencies.tick, self._take_waiting_call
+        self.calls = CallQueue(
+            program,
+            node.core,
+            self.questions,
+            traffic.latencies.tick,
+            self._take_waiting_call,
+            self._take_postponed,
         )
         outputs = (
             collection.name
@@ -298,9 +303,9 @@ class ClientRequests:
         if self._inserts or self._undecided or self._throttled or self._checks_each_row:
             return None
         outputs = [name for name in self._watchers if name not in self.observed]
-        self._calls.notice_long_ticks()
+        self.calls.notice_long_ticks()
         # An insert may withdraw a waiting call.
-        inserts_wait = bool(self._postponed or self._calls) or self.congested
+        inserts_wait = bool(self._postponed or self.calls) or self.congested
         counts = traffic.counts_calls, traffic.counts_rows
         return ClientExpectations(
             len(self.questions.asked),
@@ -320,7 +325,7 @@ class ClientRequests:
     def _checks_each_row(self) -> bool:
         """Whether rows may be refused or held now, so that no shortcut may take them."""
         may_refuse = self._insert_refusal_reason or self._node.admission.checks_each_row
-        return bool(may_refuse or self._calls.is_outvoted or self._node.catch_up.holds_inputs())
+        return bool(may_refuse or self.calls.is_outvoted or self._node.catch_up.holds_inputs())
 
     def watchers_of(self, output: str) -> Iterable[tuple[ClientConnection, int]] | None:
         """Return the clients that watch an output, each with the id of its request.
@@ -392,7 +397,7 @@ class ClientRequests:
 
     def announce_stop(self, reason: str) -> None:
         """Tell all clients why the node stops."""
-        self._calls.close()
+        self.calls.close()
         for client in tuple(self._clients):
             client.send(pack([MessageKind.REFUSED, reason, True]))
 
@@ -449,7 +454,7 @@ class ClientRequests:
             raise MalformedMessage("a request is [7, id, verb, arguments]")
         _, request, verb, arguments = message
         is_held = self._is_held(verb, arguments)
-        if self._must_wait(verb) or (is_held and self._may_wait(client)):
+        if self._must_wait(verb, arguments) or (is_held and self._may_wait(client)):
             client.hold("postponed")
             self._postponed.append((client, message))
             self._await_repair()
@@ -483,7 +488,7 @@ class ClientRequests:
             return 0
         if session is None or self._suspended.views or self._checks_each_row:
             return 0
-        self._calls.notice_long_ticks()
+        self.calls.notice_long_ticks()
         size, count = self.questions.take_questions(self._core.evaluator, session, buffer, span)
         if size:
             self._loop.on_question()
@@ -526,8 +531,8 @@ class ClientRequests:
         now = time.monotonic()
         return now < self._held_until.setdefault(client, now + client.timeout)
 
-    def _must_wait(self, verb: str) -> bool:
-        """Return whether a request must wait, because its rows would take too much memory now.
+    def _must_wait(self, verb: str, arguments: Sequence[object]) -> bool:
+        """Return whether a request must wait, because its rows would take too much memory or time.
 
         While a backup holds back the node's answers, nearly all requests wait.
         """
@@ -535,6 +540,8 @@ class ClientRequests:
             return verb not in DURING_A_HOLD
         if verb in ("watch", "contents", "select", "program"):
             return sum(client.initial_bytes for client in self._clients) > UNREAD_CONTENTS
+        if verb in ("insert", "ask") and arguments and self.calls.delays(arguments[0]):
+            return True
         if verb not in ("insert", "insert_at") or not self.congested:
             return False
         # A receiver without memory takes nothing, so an insert must not wait for its refusal.
@@ -590,9 +597,10 @@ class ClientRequests:
     ) -> None:
         """Put rows into the next tick.  `after_ticks` sends the reply later."""
         self.put(collection, rows)
+        self.calls.book(session, "", collection, len(rows))
         if collection == WITHDRAWAL:
             for (name,) in rows:
-                self._calls.withdraw(session, str(name))
+                self.calls.withdraw(session, str(name))
         self.reply_after_insert_tick(session, request, collection, rows)
 
     def reply_after_insert_tick(
@@ -642,10 +650,12 @@ class ClientRequests:
             if name not in self.questions:
                 return
         named = (name, *row[1:])
-        if self._calls.must_wait(session, name, collection):
-            self._calls.add(session, name, collection, named, session.question_timeout(request))
+        if self.calls.must_wait(session, collection):
+            timeout = session.question_timeout(request)
+            self.calls.add(session, str(row[0]) if row else "", name, collection, named, timeout)
         else:
             self.put(collection, [named])
+            self.calls.book(session, name, collection)
         self.questions.ask(name, session, request, collection)
         self._count_questions(session, 1, len(pack(row)))
 
@@ -857,7 +867,7 @@ class ClientRequests:
         """Handle the postponed requests, except for those that still have to wait."""
         postponed, self._postponed = self._postponed, deque()
         for client, message in postponed:
-            if self._must_wait(message[2]) or (
+            if self._must_wait(*message[2:]) or (
                 self._is_held(*message[2:]) and self._may_wait(client)
             ):
                 self._postponed.append((client, message))

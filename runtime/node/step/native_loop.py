@@ -143,21 +143,18 @@ class NativeLoop:
         self._questions = node.clients.questions
         self._handoff = ConnectionHandoff(node.transport, node.clients, node.core, node.loop.busy)
         self._backoff = self._next_backoff = 0
-        self._direct_inputs = self._questions.direct_inputs
+        self._paced: frozenset[str] | None = None
         self._asked = asked = _engine.Asked()
         self._questions.asked_natively = lambda: self._handoff.attach_sessions(asked.copy())
         answering = [
             output for output in self._questions.outputs if output not in node.clients.observed
         ]
-        inputs = [
-            collection.name for collection in node.program.collections if collection.kind == "input"
-        ]
+        self._inputs = {one.name for one in node.program.collections if one.kind == "input"}
         self._engine = _engine.NativeLoop(
             node.evaluator.engine,
             node.core.delivery,
             asked,
             node.core.policy,
-            ([*self._direct_inputs], inputs),
             answering,
         )
 
@@ -204,9 +201,9 @@ class NativeLoop:
         core = self._node.core
         store = self._node.upkeep.store
         journal = None if store is None or store.is_slow else store.lend()
-        if self._direct_inputs is not self._questions.direct_inputs:
-            self._direct_inputs = self._questions.direct_inputs
-            self._engine.take_questions_of([*self._direct_inputs])
+        if self._paced is not (paced := self._node.clients.calls.paced):
+            self._paced = paced
+            self._engine.take_rows_of([*self._questions.direct_inputs], [*self._inputs - paced])
         self._handoff.begin()
         watching = WATCH.set(core.recovery.watch)
         try:

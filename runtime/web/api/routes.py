@@ -25,7 +25,13 @@ from bloomish.ir.json import from_json
 from bloomish.lattices.values import truncated_repr
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.collection_info import CollectionInfo
-from bloomish.runtime.client.service.call_encoding import CALLER, REPEATED, SORTED, has_callers
+from bloomish.runtime.client.service.call_encoding import (
+    CALLER,
+    REPEATED,
+    SORTED,
+    TURN,
+    has_callers,
+)
 from bloomish.runtime.client.service.service_caller import LONGEST
 from bloomish.runtime.web.api.asgi_base import Application, Reply, path_below_root, require_method
 from bloomish.runtime.web.api.authorization import Authorizer, check_tls
@@ -220,6 +226,9 @@ class Api(Application):
     ) -> Response:
         async with self._redact_errors(call.name, caller):
             arguments, options = await _read_arguments(request, call, caller)
+            host = request.client.host if request.client else ""
+            # Clients behind one address may at least differ in what they call.
+            options[TURN] = f"{hash((caller or host, call.name)):x}"
             ok = await node.calls.ask(call.name, arguments, options, self._timeout)
         return json_response(call.answer_json(ok), headers={SESSION: ok.token})
 

@@ -38,7 +38,7 @@ pub struct NativeLoop {
     delivery: Py<Delivery>,
     asked: Py<Asked>,
     policy: Policy,
-    /// The inputs that take questions, and all inputs.
+    /// The inputs that take questions, and those that take inserts.
     inputs: (Vec<String>, Vec<String>),
     answering: Vec<usize>,
     /// The long values that the journal holds: Python's dictionary of them, and their serial
@@ -60,7 +60,6 @@ impl NativeLoop {
         delivery: Py<Delivery>,
         asked: Py<Asked>,
         given: PythonPolicy,
-        inputs: (Vec<String>, Vec<String>),
         answering: Vec<String>,
     ) -> PyResult<NativeLoop> {
         let evaluator = node.borrow();
@@ -70,7 +69,7 @@ impl NativeLoop {
             delivery,
             asked,
             policy,
-            inputs,
+            inputs: Default::default(),
             answering: outputs(&evaluator.engine, &answering).collect(),
             long: None,
             known: HashSet::default(),
@@ -80,9 +79,9 @@ impl NativeLoop {
         })
     }
 
-    /// Say which inputs take questions in the next runs.
-    fn take_questions_of(&mut self, inputs: Vec<String>) {
-        self.inputs.0 = inputs;
+    /// Say which inputs take questions in the next runs, and which take inserts.
+    fn take_rows_of(&mut self, questions: Vec<String>, inserts: Vec<String>) {
+        self.inputs = (questions, inserts);
     }
 
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {

@@ -5,14 +5,28 @@ from collections import Counter
 from functools import cache
 from unittest.mock import Mock
 
-from bloomish import Key, Service, compile, function, operation, table, variables
+import pytest
+
+from bloomish import (
+    Key,
+    Program,
+    Service,
+    compile,
+    function,
+    input,
+    operation,
+    output,
+    table,
+    variables,
+)
 from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.runtime.node.clients.call_queue import OVERLOADED, STEP, CallQueue
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.status.latency_histograms import Histogram
+from tests.runtime.node.clients.test_requests import Caller, started
 from tests.runtime.node.support import in_virtual_time, now
 
-(key,) = variables("key")
+key, request = variables("key request")
 
 
 @function
@@ -45,7 +59,7 @@ class Replica:
         self._core = Mock(tick_number=0)
         self._core.evaluator.name = "engine"
         self._core.replica.checksums.is_outvoted = False
-        self.queue = CallQueue(compiled_shop(), self._core, self, self._histogram, self._take)
+        self.queue = CallQueue(compiled_shop(), self._core, self, self._histogram, self._take, None)
 
     def __contains__(self, name):
         return name in self.open
@@ -56,11 +70,12 @@ class Replica:
             self.open.remove(name)
             self.refused[name] = now()
 
-    def call(self, session, name, timeout=10.0, input="put"):
+    def call(self, session, name, timeout=10.0, input="put", client=""):
         self.open.add(name)
-        if self.queue.must_wait(session, name, input):
-            self.queue.add(session, name, input, (), timeout)
+        if self.queue.must_wait(session, input):
+            self.queue.add(session, client, name, input, (), timeout)
         else:
+            self.queue.book(session, name, input)
             self._take(name, None)
 
     def _take(self, name, call):
@@ -107,6 +122,32 @@ async def test_a_burst_gets_what_fits_into_its_timeout_and_the_rest_is_refused_a
 
 
 @in_virtual_time
+async def test_the_clients_of_one_connection_take_turns():
+    replica, web = Replica(0.01), client()
+    asked = {}
+    for number in range(5_000):
+        replica.call(web, number, client="greedy")
+        if number % 500 == 499:
+            asked[f"other {number}"] = now()
+            replica.call(web, f"other {number}", client="other")
+        if number % 20 == 0:
+            await asyncio.sleep(0.02)
+    await replica.finish()
+    assert all(replica.ran[name] < time + 3 * STEP for name, time in asked.items())
+    assert len(replica.refused) > 4_000
+
+
+@in_virtual_time
+async def test_many_clients_with_one_call_each_are_refused_at_once():
+    replica, web = Replica(0.01), client()
+    for number in range(2_000):
+        replica.call(web, number, timeout=5, client=str(number))
+    await replica.finish()
+    assert len(replica.ran) > 400 and max(replica.ran.values()) < 5
+    assert Counter(time < 1 for time in replica.refused.values())[True] > 1_500
+
+
+@in_virtual_time
 async def test_a_lasting_overload_uses_the_capacity_and_leaves_a_short_queue():
     replica, greedy = Replica(0.01), client()
     for number in range(15_000):
@@ -145,8 +186,8 @@ async def test_a_call_never_runs_after_its_time_or_its_withdrawal():
 async def test_cheap_calls_skip_the_queue_until_a_tick_is_long_but_overtake_no_call():
     replica, session = Replica(0.00001), client()
     assert "touch" in replica.direct_inputs and "put" not in replica.direct_inputs
-    for number, input in enumerate(("put", "put", "touch")):
-        replica.call(session, number, input=input)
+    for number, name in enumerate(("put", "put", "touch")):
+        replica.call(session, number, input=name)
     assert session.current_question_quota == 0
     await replica.finish()
     assert [*replica.ran] == [0, 1, 2] and session.current_question_quota
@@ -158,3 +199,54 @@ async def test_cheap_calls_skip_the_queue_until_a_tick_is_long_but_overtake_no_c
     replica.call(session, "slow", input="touch")
     await replica.finish()
     assert replica.direct_inputs == {"serving.finish.task"}
+
+
+RUNNING = {}
+
+
+@function
+def dear(key: int) -> int:
+    """Note the tick of a row, and make that tick seem 10 ms longer."""
+    if key not in RUNNING["ticks"]:
+        RUNNING["ticks"][key] = RUNNING["node"].core.tick_number
+        RUNNING["node"].latencies.tick.add(0.01)
+    return key
+
+
+class Mill(Program):
+    put = input(key=int)
+    get = input(request=str, key=int)
+    note = input(key=int)
+    got = output(request=str, key=int)
+    rows = table(key=int)
+
+    rows(dear(key)) <= put(key)
+    got(request, dear(key)) <= get(request, key)
+    rows <= note
+
+
+@pytest.mark.parametrize("verb", ["insert", "ask"])
+@in_virtual_time
+async def test_a_program_takes_a_burst_in_portions_and_its_clients_take_turns(verb):
+    pytest.importorskip("bloomish._engine")
+
+    async def send(caller, keys):
+        for key in keys:
+            while caller.holds:
+                await asyncio.sleep(0.001)
+            given = ("put", ((key,),)) if verb == "insert" else ("get", ("", key), False)
+            caller.ask(key, verb, *given)
+
+    node, ticks = started(Mill), {}
+    RUNNING.update(node=node, ticks=ticks)
+    assert node.clients.calls.paced == {"put", "get"}
+    greedy = asyncio.create_task(send(Caller(node), range(300)))
+    while len(ticks) < 50:
+        await asyncio.sleep(0.001)
+    await send(Caller(node), [1_000])
+    await greedy
+    while len(ticks) < 301:
+        await asyncio.sleep(0.001)
+    assert ticks.pop(1_000) <= ticks[90]
+    assert [ticks[key] for key in range(300)] == sorted(ticks.values())
+    assert 5 <= max(Counter(ticks.values()).values()) <= 12

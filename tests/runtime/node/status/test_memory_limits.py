@@ -15,6 +15,7 @@ import bloomish
 from benchmarks.data import PROGRAM
 from bloomish import Failed, NodeUnavailable, OutcomeUnknown, operating_system
 from bloomish.runtime.evaluate.local_fault_classification import NOTE_BYTES, WATCH, FunctionMonitor
+from bloomish.runtime.node.clients import admission
 from bloomish.runtime.node.replica import migration_dry_run
 from bloomish.runtime.node.status import memory_monitor, memory_usage
 from bloomish.runtime.node.status.memory_usage import MemoryShortage, MemoryUsage
@@ -72,7 +73,7 @@ def test_while_a_member_is_short_only_new_calls_that_add_rows_are_turned_away(
     monkeypatch.setattr(
         memory_usage, "memory_usage", lambda _: MemoryUsage(used[looking[0]], 100, "its cgroup")
     )
-    monkeypatch.setattr(memory_monitor, "BELIEVED", 2.0)
+    monkeypatch.setattr(admission, "BELIEVED", 2.0)
     with site_of(tmp_path, SHELF, *THREE) as site:
         node = site.nodes["replica-0"]
         node.ask("put", 1, "one", NOW, idempotency_key="first")

@@ -188,15 +188,15 @@ class NativeTwin(Twin):
             self.poller.register(ours, select.EPOLLIN)
         insertable = [one.name for one in software.program.collections if one.kind == "input"]
         self.sharing = [(first, second, None) for first in insertable for second in insertable]
-        self.has_called, inputs = self.core.has_called, ([*self.questions.inputs], insertable)
+        self.has_called = self.core.has_called
         self.native = _engine.NativeLoop(
             self.evaluator.engine,
             self.core.delivery,
             self.asked,
             self.core.policy,
-            inputs,
             [*self.questions.outputs],
         )
+        self.native.take_rows_of([*self.questions.inputs], insertable)
 
     def lend(self, number):
         name = self.names[number]

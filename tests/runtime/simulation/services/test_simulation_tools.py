@@ -97,6 +97,15 @@ def test_a_jump_lets_a_pass_of_a_day_expire(run):
 
 
 @pytest.mark.slow
+@simulate(Cluster(gate=Passes * 3), seeds=4, faults="overload,slow=4,burst=4")
+def test_a_service_recovers_from_slow_replicas_and_bursts(run):
+    users = [f"user {number}" for number in range(12)]
+    for call in [run.call(f"gate-{at % 3}", "issue", user) for at, user in enumerate(users)]:
+        call.result()
+    assert sorted(run.ask("gate-1", "valid", latest=True).rows) == sorted(zip(users))
+
+
+@pytest.mark.slow
 def test_explore_tries_the_free_operations():
     found = report(explore, "bloomish.programs.services.bank")
     (bank,) = found["services"]
