@@ -179,6 +179,19 @@ def test_a_counter_on_a_copy_of_its_folder_waits_although_no_peer_runs(site_of):
         holds(site, "counts", [(A, 11_111), (B, 0), (C, 0)])
 
 
+def test_a_restored_counter_waits_for_nobody(site_of):  # noqa: F811
+    with site_of(Site, GOSSIP) as site:
+        site.start(A, B, C)
+        insert(site, A, "bump", [(1,)])
+        holds(site, "counts", [(A, 1), (B, 0), (C, 0)])
+        site.run("backup copy")
+        site.stop(A, B, C)
+        site.run("restore copy --data restored/{node}")
+        site.start(A, folder=f"restored/{A}")
+        insert(site, A, "bump", [(10,)])
+        holds(site, "counts", [(A, 11), (B, 0), (C, 0)])
+
+
 def test_a_timer_that_counts_waits_as_an_input_does(site_of):  # noqa: F811
     kind = GOSSIP.having(
         "beat = periodic(0.02)\n    clock = periodic(0.02)\n"
