@@ -135,7 +135,7 @@ def _first_costs(program: ir.Program) -> dict[str, float]:
 class CallQueue:
     """The waiting calls of one node.
 
-    `take` gives a call to the rules.  `on_room` tries the requests that `delays` has stopped again.
+    `take` gives a call to the rules.  `on_room` tries the delayed requests again.
     """
 
     def __init__(
@@ -174,11 +174,6 @@ class CallQueue:
         """Whether all calls must wait until the replica is repaired."""
         return self._core.replica.checksums.is_outvoted
 
-    @property
-    def takes_calls(self) -> bool:
-        """Whether calls can wait here.  Those of a program, or without the engine, cannot."""
-        return bool(self._costs)
-
     def _update_paced(self) -> None:
         paced = frozenset(input for input, cost in self._costs.items() if cost >= CHEAP)
         if paced != self.paced:
@@ -207,15 +202,24 @@ class CallQueue:
         if self._has_room():
             return False
         self._has_delayed = True
-        self._looking = self._looking or asyncio.get_running_loop().call_later(LOOK, self._release)
+        self._look_soon()
         return True
+
+    def delays_all(self) -> bool:
+        """Return whether all rows must stay in their connections until the replica is repaired."""
+        if not self.is_outvoted or (self._is_service and self._costs):  # then calls wait in lines
+            return False
+        self._look_soon()
+        return True
+
+    def _look_soon(self) -> None:
+        self._looking = self._looking or asyncio.get_running_loop().call_later(LOOK, self._release)
 
     def add(
         self, session: ClientSession, client: str, name: str, input: str, row: Row, timeout: float
     ) -> None:
         """Let the call of a client of a session wait.  Its question must be pending."""
-        loop = asyncio.get_running_loop()
-        now = loop.time()
+        now = asyncio.get_running_loop().time()
         session.waiting_lines += (session, client) not in self._lines
         line = self._lines.setdefault((session, client), _Line())
         deadline = now + IN_TIME * timeout
@@ -223,7 +227,7 @@ class CallQueue:
         planned_by = min(deadline, now + SHORT_WAIT) if is_overloaded else deadline
         line.calls[name] = WaitingCall(input, row, uptime(), deadline, planned_by)
         line.inputs[input] += 1
-        self._looking = self._looking or loop.call_later(LOOK, self._release)
+        self._look_soon()
 
     def withdraw(self, session: ClientSession, name: str) -> None:
         """Turn a call away if it waits, because its client's time is over."""
@@ -307,8 +311,7 @@ class CallQueue:
                 del self._lines[key]
                 session.waiting_lines -= 1
         self._looking = loop.call_later(LOOK, self._release) if self._lines else None
-        if not self._is_service:
-            self._on_room()
+        self._on_room()
 
     # -- refusals
 

@@ -72,7 +72,7 @@ from bloomish.runtime.network.framing import (
 )
 from bloomish.runtime.node.catch_up.driver import CatchUpDriver
 from bloomish.runtime.node.clients.admission import Admission
-from bloomish.runtime.node.clients.call_queue import LOOK, WHY_OUTVOTED, CallQueue, WaitingCall
+from bloomish.runtime.node.clients.call_queue import WHY_OUTVOTED, CallQueue, WaitingCall
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.incremental_reads import (
     IncrementalReads,
@@ -229,7 +229,6 @@ class ClientRequests:
         self._postponed: deque[tuple[ClientConnection, tuple[Any, ...]]] = deque()
         """Requests that wait: at most one of each client."""
         self._held_until: dict[ClientConnection, float] = {}
-        self._awaits_repair = False
         self.verbs: dict[str, Callable[..., None]] = {
             "resume": self._handle_resume,
             "confirm": self._handle_confirm,
@@ -457,7 +456,6 @@ class ClientRequests:
         if self._must_wait(verb, arguments) or (is_held and self._may_wait(client)):
             client.hold("postponed")
             self._postponed.append((client, message))
-            self._await_repair()
             return
         self._held_until.pop(client, None)
         answer = self.verbs.get(verb)
@@ -509,22 +507,12 @@ class ClientRequests:
 
         A replica that differs from its majority holds its inputs until it is repaired.
         """
-        is_wrong = self._calls.is_outvoted and not self._calls.takes_calls
-        if verb not in EFFECTS or not (is_wrong or self._node.catch_up.holds_inputs()):
+        if verb not in EFFECTS:
+            return False
+        if not (self.calls.delays_all() or self._node.catch_up.holds_inputs()):
             return False
         is_order = any(name in self._node.admission.orders for name in arguments[:1])
         return not (is_order or self._insert_refusal_reason)
-
-    def _await_repair(self) -> None:
-        """Retry the postponed requests now and then, for as long as the replica is outvoted."""
-        if self._postponed and self._calls.is_outvoted and not self._awaits_repair:
-            self._awaits_repair = True
-            asyncio.get_running_loop().call_later(LOOK, self._look_for_repair)
-
-    def _look_for_repair(self) -> None:
-        self._awaits_repair = False
-        if self._node.stopped is None:
-            self._take_postponed()
 
     def _may_wait(self, client: ClientConnection) -> bool:
         """Return whether the held request of a client is still within its time-out."""
@@ -874,7 +862,6 @@ class ClientRequests:
             else:
                 client.release("postponed")
                 self._handle_postponed_request(client, message)
-        self._await_repair()
 
     def _handle_postponed_request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         """Handle a request that has waited, unless its connection is closed by now."""

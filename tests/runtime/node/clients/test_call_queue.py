@@ -59,7 +59,9 @@ class Replica:
         self._core = Mock(tick_number=0)
         self._core.evaluator.name = "engine"
         self._core.replica.checksums.is_outvoted = False
-        self.queue = CallQueue(compiled_shop(), self._core, self, self._histogram, self._take, None)
+        self.queue = CallQueue(
+            compiled_shop(), self._core, self, self._histogram, self._take, Mock()
+        )
 
     def __contains__(self, name):
         return name in self.open
