@@ -1,10 +1,12 @@
 """Lets a node take the calls and rows of its clients only as fast as it can run them.
 
 Calls reach the rules in *portions* of about `STEP` seconds of work.  The next portion begins when
-the last one is answered, or has had its time.  The time that its ticks took corrects the estimated
-cost of its operations.  A call that finds the portion full waits here, and the clients take turns.
-A connection may carry the calls of many clients, as that of a web server does.  It then names the
-client in the column `request`, and each of them has its own turn.
+the last one is answered, or waits for something else than a working log.  The time that its ticks
+took corrects the estimated cost of its operations.
+
+A call that finds the portion full waits here, and the clients take turns.  A connection may carry
+the calls of many clients, as that of a web server does.  It then names the client in the column
+`request`, and each of them has its own turn.
 
 A waiting call has had no effect, so it can still be turned away: when its time is over, or as soon
 as the calls before it are sure to use that time up.  Only new calls of operations and queries wait
@@ -35,6 +37,7 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.node.clients.client_session import LONGEST, ClientSession
 from bloomish.runtime.node.clients.pending_questions import PendingQuestions
 from bloomish.runtime.node.clients.program_description import long_calls
+from bloomish.runtime.node.replica.log_state import STUCK, why_not_ready
 from bloomish.runtime.node.status.latency_histograms import Histogram
 from bloomish.runtime.node.step.core import Core
 
@@ -101,14 +104,15 @@ class _Line:
 class _Portion:
     """The calls that the rules have got since the last measurement."""
 
-    seconds_before: float
+    seconds_before: float = 0.0
     """How long all earlier ticks have taken."""
     booked: float = 0.0
     inputs: set[str] = field(default_factory=set)
     calls: Counter[ClientSession] = field(default_factory=Counter)
     has_used_a_quota: bool = False
-    last: tuple[str, int, float] = ("", 0, 0.0)
-    """The request of its last call, and the number of the last tick and the time before that."""
+    requests: list[str] = field(default_factory=list)
+    last: tuple[int, float] = (0, 0.0)
+    """The number of the last tick before its last call, and the time of that call."""
 
 
 def _first_costs(program: ir.Program) -> dict[str, float]:
@@ -158,8 +162,9 @@ class CallQueue:
         """The estimated seconds of a call, for each input that takes calls of clients."""
         self._lines: OrderedDict[tuple[ClientSession, str], _Line] = OrderedDict()
         self._has_delayed = False
-        self._portion = _Portion(0.0)
+        self._portion = _Portion()
         self._step = STEP
+        self._shortest = inf
         self._steady = 0
         self._long_ticks = 0
         self._looking: asyncio.TimerHandle | None = None
@@ -248,26 +253,41 @@ class CallQueue:
         if input not in self._costs or not (input in self.paced or self._lines):
             return
         portion = self._portion
+        if not portion.calls:
+            portion.seconds_before = self._ticks.seconds
         portion.booked += self._costs[input] * rows
         portion.inputs.add(input)
         portion.calls[session] += 1
         portion.has_used_a_quota |= portion.calls[session] >= session.quota.size
-        portion.last = name, self._core.tick_number, asyncio.get_running_loop().time()
+        portion.requests.append(name)
+        portion.last = self._core.tick_number, asyncio.get_running_loop().time()
 
     def _has_room(self) -> bool:
         """Return whether the rules may get another call.  Begin the next portion, if it is due."""
         portion = self._portion
         if portion.booked < self._step and not portion.has_used_a_quota:
             return True
-        name, tick, time = portion.last
-        is_open = name in self._questions and asyncio.get_running_loop().time() - time < STEP
-        if is_open or tick == self._core.tick_number:
+        if portion.last[0] == self._core.tick_number or self._is_under_way(portion):
             return False
         self._measure(portion)
-        self._portion = _Portion(self._ticks.seconds)
+        self._portion = _Portion()
         if self._steady >= STEADY:
             self._turn_away_hopeless()
         return True
+
+    def _is_under_way(self, portion: _Portion) -> bool:
+        """Return whether answers to a portion will come soon.  Some calls may wait for long."""
+        while portion.requests and portion.requests[-1] not in self._questions:
+            portion.requests.pop()
+        if not portion.requests:
+            return False
+        waited = asyncio.get_running_loop().time() - portion.last[1]
+        if not STEP <= waited < STUCK:
+            return waited < STEP
+        # A follower runs an ordered call only after its leader.  Until then, the call seems cheap.
+        logs = self._core.replica.logs
+        is_in_log = logs.has_undecided_commands(logs.next_numbers())
+        return is_in_log and not why_not_ready(logs.log_states())
 
     def _measure(self, portion: _Portion) -> None:
         """Correct the estimates by the time that the ticks of a portion have taken."""
@@ -282,11 +302,14 @@ class CallQueue:
         if not self._lines:
             self._update_paced()
         if not is_awaited:
-            self._step, self._steady = STEP, 0
+            self._step, self._steady, self._shortest = STEP, 0, inf
             return
         if portion.calls.total() == 1:
             # A tick may take long however few calls it has.  Small portions would waste that time.
             self._step = max(STEP, 2 * spent)
+        # The calls of other replicas look like such a cost.  All would answer with larger portions.
+        self._shortest = min(self._shortest, spent)
+        self._step = min(self._step, max(LONG_TICK, 2 * self._shortest))
         if 2 / 3 < factor < 3 / 2:
             self._steady += 1
         elif self._steady < STEADY or factor < 1 / 2:

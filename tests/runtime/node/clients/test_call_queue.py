@@ -51,7 +51,8 @@ def compiled_shop():
 class Replica:
     """Stands for a node's rules and clients.  A tick takes `overhead`, and `cost` for each call."""
 
-    def __init__(self, cost, overhead=0.0):
+    def __init__(self, cost, overhead=0.0, is_follower=False):
+        self._is_follower = is_follower
         self.cost, self.overhead = cost, overhead
         self.inputs = self.direct_inputs = frozenset({"put", "touch", "serving.finish.task"})
         self.open, self.ran, self.refused, self.steps = set(), {}, {}, []
@@ -59,6 +60,8 @@ class Replica:
         self._core = Mock(tick_number=0)
         self._core.evaluator.name = "engine"
         self._core.replica.checksums.is_outvoted = False
+        self._core.replica.logs.has_undecided_commands.return_value = is_follower
+        self._core.replica.logs.log_states.return_value = ()
         self.queue = CallQueue(
             compiled_shop(), self._core, self, self._histogram, self._take, Mock()
         )
@@ -87,6 +90,9 @@ class Replica:
     async def _tick(self):
         while self._taken:
             names, self._taken = self._taken, []
+            if self._is_follower:  # the leader runs the calls first, and this node is idle
+                self._core.tick_number += 1
+                await asyncio.sleep(2 * self.cost * len(names))
             self.steps.append(self.overhead + self.cost * len(names))
             self.queue.close()  # a real tick blocks the event loop
             await asyncio.sleep(self.steps[-1])
@@ -147,6 +153,26 @@ async def test_many_clients_with_one_call_each_are_refused_at_once():
     await replica.finish()
     assert len(replica.ran) > 400 and max(replica.ran.values()) < 5
     assert Counter(time < 1 for time in replica.refused.values())[True] > 1_500
+
+
+@in_virtual_time
+async def test_a_follower_sends_its_leader_no_more_than_a_portion():
+    replica, greedy = Replica(0.05, is_follower=True), client()
+    for number in range(1_000):
+        replica.call(greedy, number)
+    await replica.finish()
+    assert len(replica.ran) > 50 and max(replica.steps) <= 2.5 * STEP
+
+
+@in_virtual_time
+async def test_the_calls_of_other_replicas_do_not_leave_portions_large():
+    replica, greedy = Replica(0.05, overhead=2.0), client()
+    for number in range(1_000):
+        replica.call(greedy, number)
+    await asyncio.sleep(1)
+    replica.overhead = 0.0
+    await replica.finish()
+    assert max(replica.steps[1:]) <= 3 * STEP
 
 
 @in_virtual_time
