@@ -22,7 +22,7 @@ from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.network.node_status import Statuses
+from bloomish.runtime.network.node_status import Statuses, queued_for_peers
 from bloomish.runtime.network.tls import RENEW, Credentials, CredentialsMissing, expiry_warning
 from bloomish.runtime.node.status.clock_status import format_duration
 from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports, primary_by_node
@@ -292,7 +292,7 @@ def _node_table(statuses: Statuses) -> Table:
             ", ".join(f"{log['slot']:,}" for log in logs),
             ", ".join(f"{log['behind']:,}" for log in logs),
             f"{node_status['rejected_rows']:,}",
-            decimal(sum(size for _, size in node_status["queues"].values())),
+            decimal(queued_for_peers(node_status)[1]),
             decimal(node_status["store_bytes"]) if free is not None else "",
             decimal(free) if free is not None else "",
             decimal(node_status["memory_bytes"]),

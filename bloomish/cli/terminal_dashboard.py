@@ -11,7 +11,7 @@ from rich.table import Table
 from bloomish.cli.run_output import RunPrinter
 from bloomish.cli.terminal_escaping import unfiltered_stream
 from bloomish.ir.control_characters import escape_control_characters
-from bloomish.runtime.network.node_status import Status
+from bloomish.runtime.network.node_status import Status, queued_for_peers
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 
 INTERVAL = 0.25
@@ -61,7 +61,7 @@ def _counter_table(
             table.add_row(escape_control_characters(name), member.state)
             continue
         counters = status["counters"]
-        queued = sum(frames for frames, _ in status["queues"].values())
+        queued, _ = queued_for_peers(status)
         traffic = status["tick"], counters["rows_in"], counters["rows_out"]
         cells = (
             *((output.fed_at[name], output.shown_at[name]) if output.has_protocol else traffic),

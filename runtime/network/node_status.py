@@ -530,3 +530,16 @@ class Status(TypedDict):
 
 Statuses = Mapping[str, Status | str]
 """For each node: its status, or the reason why it does not answer."""
+
+
+def queued_for_peers(status: Status) -> tuple[int, int]:
+    """Return how many frames or messages a node holds for its peers, and their bytes.
+
+    The queue of a connection repeats the start of its outbox, so only the larger one counts.
+    """
+    queues, backlogs = status["queues"], status.get("backlogs", {})
+    held = [
+        (*map(max, queues.get(peer, (0, 0)), backlogs.get(peer, (0, 0))),)
+        for peer in {*queues, *backlogs}
+    ]
+    return sum(count for count, _ in held), sum(size for _, size in held)

@@ -6,7 +6,7 @@ from typing import Any, cast
 from bloomish.ir.errors import pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import host_port_text, role_name
-from bloomish.runtime.network.node_status import Status, Statuses
+from bloomish.runtime.network.node_status import Status, Statuses, queued_for_peers
 from bloomish.runtime.node.status.clock_status import NOTICED
 from bloomish.runtime.node.status.group_status import hosted_nodes, primary_by_node
 from bloomish.runtime.node.status.health import (
@@ -134,7 +134,7 @@ def _node_summary(name: str, status: Status, recent: TrafficInterval) -> Json:
         "clock": clock,
         **seconds,
         "rejected": status["rejected_rows"],
-        "queued": sum(size for _, size in status["queues"].values()),
+        "queued": queued_for_peers(status)[1],
         "store": None if free is None else status["store_bytes"],
         "disk": free,
         "memory": status["memory_bytes"],

@@ -6,6 +6,7 @@ import pytest
 
 from bloomish import RequestFailed
 from bloomish.runtime.network.framing import MessageKind, unpack_message
+from bloomish.runtime.network.node_status import queued_for_peers
 from bloomish.runtime.node.clients.admission import Admission
 from bloomish.runtime.node.status import health
 from bloomish.runtime.node.step import durable_delivery
@@ -78,6 +79,8 @@ def test_a_full_outbox_refuses_the_client_of_the_source_and_survives_a_restore(
         until(lambda: not site.nodes["source-0"].status()["unacknowledged"])
         status, said = site.run("status")
         assert status and f"keeps {len(taken) - 1} messages" in said and "outbox is full" in said
+        relay = site.nodes["relay-0"].status()
+        assert queued_for_peers(relay)[1] >= relay["backlogs"]["sink-0"][1] > 1000
         backed_up(site, tmp_path)
     stuck.clear()
     with restored(tmp_path, str(target), NAMES) as site:
