@@ -26,11 +26,12 @@ def local_queues(program: ir.Program) -> set[str]:
 
 def without_local_queues(program: ir.Program) -> ir.Program:
     """Return a program whose rules read their arrivals directly, unless that changes more."""
-    return _bypassed(program) or program
+    return _bypassed_alike(program) or program
 
 
 @once_per_program
-def _bypassed(program: ir.Program) -> ir.Program | None:
+def bypassed(program: ir.Program) -> ir.Program | None:
+    """Return a program whose rules read their arrivals directly, if it has queues to leave out."""
     if not (paths := local_queues(program)):
         return None
     sources = {
@@ -51,9 +52,17 @@ def _bypassed(program: ir.Program) -> ir.Program | None:
     if any(atom.collection not in declared for rule in rules for atom in atoms_of(rule)):
         return None
     guards = tuple(one for one in program.guards if outermost_path(f"{one.scope}.") not in paths)
-    bare = replace(program, collections=tuple(declared.values()), rules=rules, guards=guards)
-    protocols = tuple(f"{one.scope}." for one in guards)
-    deferred = (rule for rule in rules if rule.op not in ("<=", "<~"))
+    return replace(program, collections=tuple(declared.values()), rules=rules, guards=guards)
+
+
+@once_per_program
+def _bypassed_alike(program: ir.Program) -> ir.Program | None:
+    if (bare := bypassed(program)) is None:
+        return None
+    paths = local_queues(program)
+    declared = {one.name: one for one in bare.collections}
+    protocols = tuple(f"{one.scope}." for one in bare.guards)
+    deferred = (rule for rule in bare.rules if rule.op not in ("<=", "<~"))
     takes_one_tick = all(
         declared[rule.head].kind == "table" and is_ephemeral(bare, rule)
         for rule in deferred

@@ -25,6 +25,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from bloomish import ir
+from bloomish.checks.local_queues import bypassed
 from bloomish.ir.errors import Message, byte_size_text
 from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.limits import OUTBOX_VARIABLE, outbox_bytes
@@ -89,7 +90,8 @@ class Admission:
     ) -> None:
         self._schedule_tick = schedule_tick
         self._needless = needless
-        self._program = program
+        # A queue stores all inputs alike for a moment.  Those that delete must not seem to add.
+        self._program = bypassed(program) or program
         self._core = core
         self._transport = transport
         self._upkeep = upkeep

@@ -23,6 +23,8 @@ from bloomish.runtime.node.status.memory_usage import FREED, SHORT
 VALUE_BYTES = 64
 """The bytes that stay free for each value which a recursion has derived without a pause.  Tables
 grow by doubling, and both the suspension and a restart run the rule once over all rows."""
+FASTEST = 4
+"""The largest factor by which a recursion is expected to grow between two checks."""
 WAY_OUT = (
     "bound the new value with a condition, and restart the node. If the rule follows links, delete "
     "the rows that form a cycle, and those that it has derived: it resumes when a tenth of these "
@@ -82,11 +84,13 @@ class EndlessRecursions:
             self.are_growing |= values > recursion.values
             if settled != self._settled:
                 recursion.settled_values = min(recursion.values, values)
+            derived, before = (
+                max(count - recursion.settled_values, 0) for count in (values, recursion.values)
+            )
             recursion.values = values
-            if (
-                grows
-                and share_with(VALUE_BYTES * max(values - recursion.settled_values, 0)) >= SHORT
-            ):
+            # It may grow by the same factor until the next check, and again until it is suspended.
+            factor = min(derived / before, FASTEST) ** 2 if before else 1
+            if grows and share_with(int(VALUE_BYTES * derived * factor)) >= SHORT:
                 failure = _failure(recursion.rule, max(sizes, key=sizes.__getitem__))
                 failures += [] if view in suspended.views else [failure]
                 name, row = suspended.suspend(view, failure)

@@ -1,8 +1,22 @@
 """Near its memory limit, a node of a program refuses inserts and suspends an endless recursion."""
 
+from unittest.mock import Mock
+
 import pytest
 
-from bloomish import Address, Program, _, channel, input, output, table, variables
+from bloomish import (
+    Address,
+    Cluster,
+    Program,
+    _,
+    channel,
+    coordinate,
+    input,
+    output,
+    table,
+    variables,
+)
+from bloomish.checks.local_queues import local_queues
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluators import make_evaluator
@@ -11,6 +25,7 @@ from bloomish.runtime.network.framing import MessageKind, pack
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.recovery.endless_recursion import EndlessRecursions
 from bloomish.runtime.node.status import memory_usage
 from bloomish.runtime.node.status.memory_usage import MemoryUsage
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
@@ -37,6 +52,18 @@ class Shelf(Program):
     items(a) <= delivery(_, a)
     items(b) < +swap(_, b)
     items(a) < -(swap(a, _) & items(a))
+    items(a) < -(remove(a) & items(a))
+    seen(a) <= look(a) & items(a)
+
+
+class Stock(Program):
+    add = input(item=int)
+    remove = input(item=int)
+    look = input(item=int)
+    seen = output(item=int)
+    items = table(item=int)
+
+    items(a) < +add(a)
     items(a) < -(remove(a) & items(a))
     seen(a) <= look(a) & items(a)
 
@@ -72,6 +99,25 @@ async def test_only_the_inputs_that_add_rows_are_refused(look_at):
     assert await refused_inputs(node) == ["add", "swap"]
     look_at(node, 50)
     assert await refused_inputs(node) == []
+    await node.close()
+
+
+@pytest.mark.slow
+@in_virtual_time
+async def test_a_queue_does_not_keep_a_full_node_from_deleting(look_at):
+    planned = coordinate(Cluster(x=Stock)).deployed
+    (role,) = planned.deployment.roles
+    assert local_queues(role.program)
+    node = Node(
+        role.program,
+        make_evaluator(role.program, planned.externals["x"], node="x-0"),
+        Transport(ConnectionContext("x-0", Directory("c", {"x-0": ("", 1)}))),
+        values=Values(),
+    )
+    node.begin()
+    look_at(node, 90)
+    refused = [name for name in ("add", "remove", "look") if await refusal_of(node, name, 1)]
+    assert refused == ["add"]
     await node.close()
 
 
@@ -133,3 +179,17 @@ async def test_an_endless_recursion_is_suspended_until_its_rows_are_deleted(look
     await refusal_of(node, "link", 2, 3)
     assert (1, 3, 2) in node.evaluator.contents("path")
     await node.close()
+
+
+@pytest.mark.parametrize(
+    ("counts", "is_suspended"), [((700, 750, 800), False), ((200, 400, 800), True)]
+)
+def test_a_recursion_whose_rows_multiply_is_suspended_sooner(counts, is_suspended):
+    program = compile(Routes).program
+    suspended = Mock(rules=add_runtime_rules(program)[1].views, views={})
+    suspended.suspend.return_value = "input", ()
+    evaluator = Mock()
+    recursions = EndlessRecursions(program, evaluator, suspended)
+    for evaluator.count.return_value in counts:
+        failures = recursions.check(0, lambda further: further / 400_000)
+    assert bool(failures) == is_suspended
