@@ -1,6 +1,7 @@
 """How large input may be.  docs/reference/limits.md states these numbers."""
 
 import os
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -72,13 +73,19 @@ def _configured(variable: str, default: int) -> int:
 
 
 @contextmanager
-def tick_limit(values: int | None) -> Iterator[None]:
-    """Lower the limit of a tick for the evaluators of a `with` block.  None restores it."""
+def tick_limit(values: int) -> Iterator[None]:
+    """Lower the limit of a tick for the evaluators of a `with` block."""
     before = _LOWER_LIMIT.set(values)
     try:
         yield
     finally:
         _LOWER_LIMIT.reset(before)
+
+
+def affordable_values() -> int:
+    """Return a limit for trial ticks that a machine with little memory survives."""
+    has_limit = sys.platform != "emscripten"  # a browser tells nothing about its memory
+    return _configured(TICK_VARIABLE, memory_limit() // 256 if has_limit else TICK_VALUES)
 
 
 def tick_bytes() -> int:

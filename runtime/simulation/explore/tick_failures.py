@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from bloomish.analysis.check_result import Counterexample, Fix, Harm, HarmKind, Schedule
 from bloomish.ir.errors import Message
-from bloomish.ir.limits import tick_limit
+from bloomish.ir.limits import affordable_values, tick_limit
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.simulation.explore.assumption_checks import keeps_assumptions
 from bloomish.runtime.simulation.explore.counterexamples import schedule_of
@@ -65,7 +65,7 @@ def _shortest_failing_run(
     (schedule,) = shrink_schedules(
         nodes, inserts, [schedule_of(space, space.moves_to_state(state))], fails
     )
-    with tick_limit(None):
+    with tick_limit(affordable_values()):
         if is_endless_tick_failure(failure):
             nodes = explored_nodes(space.cluster, clock=space.nodes[0].clock)
         run = replay_schedule(nodes, inserts, schedule)

@@ -13,7 +13,7 @@ from bloomish.analysis.ghost_collections import without_ghosts
 from bloomish.analysis.moved_lines import with_ranks
 from bloomish.analysis.result_cache import cached_json
 from bloomish.ir.json import to_json
-from bloomish.ir.limits import tick_values
+from bloomish.ir.limits import affordable_values, tick_limit, tick_values
 from bloomish.ir.memoization import release_finished_work
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.network.node_directory import role_name
@@ -78,7 +78,8 @@ def rehearse(
             continue
         own = [(role, line) for role, line in unwritten if role in roles]
         try:
-            found = _rehearse_together(original, coordinated, own, forced, seeds)
+            with tick_limit(affordable_values()):
+                found = _rehearse_together(original, coordinated, own, forced, seeds)
         except TooMuchWork as why:
             return Rehearsal(compared, why_not=str(why), gave_up=True)
         if len(groups) > 1:

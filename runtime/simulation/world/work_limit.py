@@ -17,6 +17,8 @@ JOIN_CHECKS = 16
 """How often the engine may ask in one tick whether to go on.  It asks after four million rows."""
 LINES = 10_000_000
 """How many lines of the user's functions one tick may run."""
+ROWS = 20_000
+"""How many rows a node may have during a recursion over ticks.  A search keeps each state."""
 LONG_JOIN = "a join visits too many rows"
 LONG_CALL = "a function runs too many lines"
 LIBRARIES = ("<frozen", *map(sysconfig.get_path, ("stdlib", "purelib")))
@@ -83,6 +85,13 @@ def limited_work() -> Iterator[None]:
         yield
     finally:
         WORK_LIMIT.reset(before)
+
+
+def limit_growth(evaluator: Evaluator) -> None:
+    """Raise TooMuchWork within `limited_work`, if a node that keeps ticking has too many rows."""
+    tables = (one.name for one in evaluator.program.collections if one.kind == "table")
+    if WORK_LIMIT.get() is not None and sum(map(evaluator.count, tables)) > ROWS:
+        raise TooMuchWork("a recursion derives too many rows")
 
 
 def within_limit[T](evaluator: Evaluator, tick: Callable[..., T], *arguments: Any) -> T:

@@ -6,6 +6,8 @@ A harmful plan is a second program here, so that no repair of the planner can ta
 import ast
 import importlib
 import json
+import subprocess
+import sys
 from dataclasses import replace
 from pathlib import Path
 
@@ -216,6 +218,25 @@ def test_a_huge_join_makes_the_rehearsal_give_up(evaluator, monkeypatch):
         found = rehearse(deployment(TELLS, HUGE_JOIN), durable(TELLS, HUGE_JOIN))
     assert found.has_failed and found.gave_up
     assert found.why_not.startswith("a join visits too many rows when client-0 receives add(")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "rule", ["(s + s) <= texts(s)", '(s + t) <+ texts(s) & each(t, ("a", "b"))']
+)
+def test_check_survives_a_doubling_recursion_with_little_memory(rule, tmp_path):
+    (file := tmp_path / "doubles.py").write_text(
+        "from bloomish import *\n"
+        's, t = variables("s t")\n'
+        "class Doubles(Program):\n"
+        "    add = input(s=str)\n"
+        "    texts = table(s=str, durable=True)\n"
+        "    texts <= add\n"
+        f"    texts{rule}\n"
+    )
+    command = ["prlimit", f"--as={2**30}", sys.executable, "-m", "bloomish", "check", file]
+    done = subprocess.run(command, capture_output=True, text=True)
+    assert done.returncode == 0 and done.stdout.startswith("1 verdict"), done.stderr
 
 
 @pytest.mark.slow
