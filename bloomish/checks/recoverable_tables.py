@@ -18,6 +18,10 @@ NUMBERING = "one number for each command"
 def regained_tables(program: ir.Program) -> frozenset[str]:
     """Return the durable tables that derive from the collections in `protocol(regained=...)`."""
     named = {name for guard in program.guards for name in (*guard.ordered, *guard.regained)}
+    # After a crash, a queue does not deliver its volatile commands again, such as those of timers.
+    heads = (rule.head for rule in program.rules)
+    forgetful = tuple(head.removesuffix("volatile") for head in heads if head.endswith(".volatile"))
+    named = {name for name in named if not name.startswith(forgetful)}
     if not named:
         return frozenset()
     regained = {

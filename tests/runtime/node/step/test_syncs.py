@@ -93,6 +93,42 @@ def test_a_timer_syncs_only_when_its_effect_leaves_the_node(may_defer):
     assert fire("greet", 3, is_seen=True) == ("NOW", True, 1)
 
 
+TICKETS = """
+from bloomish import *
+
+(n,) = variables("n")
+
+class Tickets(Program):
+    clock = periodic(0.5)
+    take = input(request=str)
+    drawn = output(n=int)
+    last = table(id=Key(int), n=int)
+    last <= [(0, 0)]
+    last(0, n + 1) <+- clock(_) & last(0, n)
+    last(0, n + 1) <+- take(_) & last(0, n)
+    drawn(n) <= clock(_) & last(0, n)
+
+cluster = Cluster(node=Tickets)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("may_defer", [True, False])
+def test_what_a_timer_writes_through_a_queue_is_synced_before_a_client_sees_it(may_defer):
+    exec(compile(TICKETS, "tickets.py", "exec"), names := {"__name__": "tickets"})
+    made = coordinate(names["cluster"]).deployed
+    (role,) = made.deployment.roles
+    evaluator = make_evaluator(role.program, made.externals["node"])
+    config = CoreConfig(["node-0"], "1", has_disk=True, send_early=pytest.fail, may_defer=may_defer)
+    core = Core(role.program, evaluator, config)
+    core.tick(0.0, lambda done: False)
+    core.writes(syncing=True)
+    core.mark_synced()
+    evaluator.insert("clock", [(1,)])
+    assert core.tick(0.0, lambda done: True).sync is SyncPolicy.NOW
+    assert any("last" in one for one in core.writes(syncing=True))
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("line", [FORGETS, DETECTS, ""], ids=["forgets", "detects", "durable"])
 @async_test
