@@ -1,7 +1,6 @@
 """How large input may be.  docs/reference/limits.md states these numbers."""
 
 import os
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -84,8 +83,10 @@ def tick_limit(values: int) -> Iterator[None]:
 
 def affordable_values() -> int:
     """Return a limit for trial ticks that a machine with little memory survives."""
-    has_limit = sys.platform != "emscripten"  # a browser tells nothing about its memory
-    return _configured(TICK_VARIABLE, memory_limit() // 256 if has_limit else TICK_VALUES)
+    try:
+        return _configured(TICK_VARIABLE, memory_limit() // 256)
+    except ImportError:  # a browser tells nothing about its memory
+        return _configured(TICK_VARIABLE, TICK_VALUES)
 
 
 def tick_bytes() -> int:

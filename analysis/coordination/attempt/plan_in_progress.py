@@ -57,7 +57,7 @@ class PlanRequest:
     may_wait: bool = True
     """Whether waits for windows, rounds or quiescence may still be inserted."""
     seals_reads: bool = False
-    """Whether a read gets a seal in place of an order, as in the exports of earlier releases."""
+    """Whether a read gets a seal in place of an order, as some old exports need it."""
 
 
 @dataclass(frozen=True, slots=True)
