@@ -1,4 +1,4 @@
-"""The programs of the benchmark of overload: a sender with a backlog, a slow service and a slow program."""
+"""The programs of the benchmark of overload: a sender with a backlog, and two slow servers."""
 
 import time
 
