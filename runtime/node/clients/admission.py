@@ -25,7 +25,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from bloomish import ir
-from bloomish.checks.local_queues import bypassed
+from bloomish.checks.local_queues import bypassed, local_queues
 from bloomish.ir.errors import Message, byte_size_text
 from bloomish.ir.graph_searches import reachable_from
 from bloomish.ir.limits import OUTBOX_VARIABLE, outbox_bytes
@@ -54,6 +54,8 @@ if TYPE_CHECKING:
 
 DISK_RESERVE = 128 << 20
 """No outbox grows into the last so many bytes of a disk.  Delivering it takes room, too."""
+LONG_QUEUE = 8_192
+"""Inserts wait while an inserted queue has more rounds than this."""
 LOOK = 0.05
 """Seconds between two checks of the brakes, while there are any."""
 TELL = 1.0
@@ -92,6 +94,17 @@ class Admission:
         self._needless = needless
         # A queue stores all inputs alike for a moment.  Those that delete must not seem to add.
         self._program = bypassed(program) or program
+        self._queues = {
+            path: {
+                atom.collection
+                for rule in program.rules
+                if rule.head == f"{path}.submit"
+                for atom in atoms_of(rule)
+            }
+            for path in local_queues(program)
+            if any(one.name == f"{path}.queue" for one in program.collections)
+        }
+        """For each inserted queue: the collections whose rows enter it."""
         self._core = core
         self._transport = transport
         self._upkeep = upkeep
@@ -147,9 +160,15 @@ class Admission:
         return [*dict.fromkeys(reasons)]
 
     @property
-    def waits_for_relay(self) -> bool:
-        """Whether inserts must wait because a node behind some peer takes rows too slowly."""
-        return any(not one.why and one.stopped & self._inputs for one in self._heard_brakes())
+    def has_queues(self) -> bool:
+        """Whether a brake may be needed although the node sends nothing."""
+        return bool(self._queues)
+
+    @property
+    def waits_for_slow_node(self) -> bool:
+        """Whether inserts must wait because this node, or one behind some peer, is too slow."""
+        brakes = (*self._queue_brakes(), *self._heard_brakes())
+        return any(not one.why and one.stopped & self._inputs for one in brakes)
 
     @property
     def waits_for_witness(self) -> bool:
@@ -163,7 +182,7 @@ class Admission:
 
     def _brakes(self) -> list[Brake]:
         backlogs = () if self._program.service else self._backlog_brakes()
-        return [*self._shortages, *backlogs, *self._heard_brakes()]
+        return [*self._shortages, *backlogs, *self._queue_brakes(), *self._heard_brakes()]
 
     # -- memory
 
@@ -218,6 +237,14 @@ class Admission:
         return not self._unaffordable.isdisjoint(channels_in_frame(frame_of_rows("", message[-1])))
 
     # -- slow and dead receivers
+
+    def _queue_brakes(self) -> Iterator[Brake]:
+        """Yield a brake for each long queue.  It has acknowledged its rows, so no outbox grows."""
+        count = self._core.evaluator.count
+        for path, sources in self._queues.items():
+            # A busy queue may wait for other rows.
+            if count(f"{path}.queue") > LONG_QUEUE and not count(f"{path}.busy"):
+                yield Brake(sources | self._feeders(sources))
 
     def _backlog_brakes(self) -> Iterator[Brake]:
         delivery = self._core.delivery

@@ -456,6 +456,7 @@ class ClientRequests:
         if self._must_wait(verb, arguments) or (is_held and self._may_wait(client)):
             client.hold("postponed")
             self._postponed.append((client, message))
+            self._node.admission.review()  # it retries the request while there are brakes
             return
         self._held_until.pop(client, None)
         answer = self.verbs.get(verb)
@@ -541,7 +542,7 @@ class ClientRequests:
         transport = self._node.transport
         return (
             transport.congested
-            or self._node.admission.waits_for_relay
+            or self._node.admission.waits_for_slow_node
             or self._node.admission.waits_for_witness
             or any(
                 peer not in transport.outbound or transport.outbound[peer].is_responsive()

@@ -16,6 +16,7 @@ from bloomish.ir.errors import Message
 from bloomish.ir.graph_searches import reachable_from, strongly_connected_components
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator, TickFailed
+from bloomish.runtime.network.framing import pack
 from bloomish.runtime.node.recovery.view_remedy import ENDLESS, SuspendedViews
 from bloomish.runtime.node.recovery.view_rules import ViewRules
 from bloomish.runtime.node.status.memory_usage import FREED, SHORT
@@ -25,6 +26,11 @@ VALUE_BYTES = 64
 grow by doubling, and both the suspension and a restart run the rule once over all rows."""
 FASTEST = 4
 """The largest factor by which a recursion is expected to grow between two checks."""
+LONGEST = 100
+"""So many times its longest row stay free.  A text may double in each tick, and storing it takes
+several copies."""
+FEW_ROWS = 1_000
+"""Only a table with fewer rows is searched for its longest."""
 WAY_OUT = (
     "bound the new value with a condition, and restart the node. If the rule follows links, delete "
     "the rows that form a cycle, and those that it has derived: it resumes when a tenth of these "
@@ -54,11 +60,15 @@ class EndlessRecursions:
         self._suspended = suspended
         self._recursions = [*_find_recursions(program, suspended.rules)]
         self._settled = 0
-        self.are_growing = False
-        """Whether a recursion has grown between the last two checks."""
 
     def __bool__(self) -> bool:
         return bool(self._recursions)
+
+    def _longest_row(self, recursion: _Recursion) -> int:
+        evaluator = self._evaluator
+        small = (one.name for one in recursion.tables if evaluator.count(one.name) < FEW_ROWS)
+        rows = (row for name in small for row in evaluator.contents(name))
+        return max(map(len, map(pack, rows)), default=0)
 
     def check(self, settled: int, share_with: Callable[[int], float]) -> list[TickFailed]:
         """Suspend and resume recursions in the next tick.  Return why some are suspended now.
@@ -68,7 +78,6 @@ class EndlessRecursions:
         """
         suspended = self._suspended
         failures = []
-        self.are_growing = False
         for recursion in self._recursions:
             view = suspended.rules.view_of[recursion.rule.name]
             sizes = {
@@ -81,7 +90,6 @@ class EndlessRecursions:
                     suspended.resume(view)
                 continue
             grows = settled == self._settled and values > recursion.values
-            self.are_growing |= values > recursion.values
             if settled != self._settled:
                 recursion.settled_values = min(recursion.values, values)
             derived, before = (
@@ -90,7 +98,8 @@ class EndlessRecursions:
             recursion.values = values
             # It may grow by the same factor until the next check, and again until it is suspended.
             factor = min(derived / before, FASTEST) ** 2 if before else 1
-            if grows and share_with(int(VALUE_BYTES * derived * factor)) >= SHORT:
+            further = int(VALUE_BYTES * derived * factor)
+            if grows and share_with(further + LONGEST * self._longest_row(recursion)) >= SHORT:
                 failure = _failure(recursion.rule, max(sizes, key=sizes.__getitem__))
                 failures += [] if view in suspended.views else [failure]
                 name, row = suspended.suspend(view, failure)

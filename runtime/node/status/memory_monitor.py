@@ -21,7 +21,7 @@ from bloomish.runtime.node.step.lifecycle import Lifecycle
 from bloomish.runtime.node.step.tick_loop import TickLoop
 
 CLOSE_LOOK = 0.05
-"""Seconds between two checks from the warning on."""
+"""Seconds between two checks from the warning on, and for a program with a recursion over ticks."""
 LOOK = 0.25
 """Seconds between two checks above half of the limit."""
 RELAXED_LOOK = 1.0
@@ -89,9 +89,9 @@ class MemoryMonitor:
         """Check the memory usage periodically, for ever."""
         while True:
             share = self._check_usage()
-            pause = LOOK if share > 0.5 or self._recursions else RELAXED_LOOK
-            is_growing = self._recursions is not None and self._recursions.are_growing
-            is_close = share >= memory_usage.WARNING or is_growing
+            self._admission.review()  # a queue may have grown
+            pause = LOOK if share > 0.5 or self._admission.has_queues else RELAXED_LOOK
+            is_close = share >= memory_usage.WARNING or self._recursions
             await asyncio.sleep(CLOSE_LOOK if is_close else pause)
 
     def _check_usage(self) -> float:

@@ -44,7 +44,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import (
     ClusterMember,
     SimulatedCluster,
 )
-from bloomish.runtime.simulation.world.work_limit import limit_growth, within_limit
+from bloomish.runtime.simulation.world.work_limit import within_limit
 
 MOST_TICKS = 64
 """The most ticks that a node may take to settle after one message, with `step="action"`."""
@@ -293,8 +293,6 @@ class ExploredNode:
                 return self._record_failures(
                     NodeStep(stopped, tuple(sent), tuple(violated), tuple(observed), tuple(batches))
                 )
-            if tick.again and tick.number % 3 == 0:  # counting after each tick would be slow
-                limit_growth(self.evaluator)
             observed += observed_ticks(self.evaluator)
             outputs |= rejected
             arrivals = []

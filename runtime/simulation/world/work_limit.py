@@ -5,20 +5,28 @@ The limits count rows and lines, and read no clock.  So a slow machine gives the
 
 import sys
 import sysconfig
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from types import FrameType
 from typing import Any
 
+from bloomish import ir
+from bloomish.checks.ephemeral_collections import is_ephemeral
+from bloomish.ir.graph_searches import reachable_from
+from bloomish.ir.memoization import once_per_program
+from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator
 
 JOIN_CHECKS = 16
 """How often the engine may ask in one tick whether to go on.  It asks after four million rows."""
 LINES = 10_000_000
 """How many lines of the user's functions one tick may run."""
-ROWS = 20_000
-"""How many rows a node may have during a recursion over ticks.  A search keeps each state."""
+ROWS = 100_000
+"""How many rows a recursion over ticks may put into a table.  A search keeps each state."""
+FEW_ROWS, CHARACTERS = 200, 10_000_000
+"""How long the text of such a table may be, while it has few rows."""
 LONG_JOIN = "a join visits too many rows"
 LONG_CALL = "a function runs too many lines"
 LIBRARIES = ("<frozen", *map(sysconfig.get_path, ("stdlib", "purelib")))
@@ -87,17 +95,31 @@ def limited_work() -> Iterator[None]:
         WORK_LIMIT.reset(before)
 
 
-def limit_growth(evaluator: Evaluator) -> None:
-    """Raise TooMuchWork within `limited_work`, if a node that keeps ticking has too many rows."""
-    tables = (one.name for one in evaluator.program.collections if one.kind == "table")
-    if WORK_LIMIT.get() is not None and sum(map(evaluator.count, tables)) > ROWS:
-        raise TooMuchWork("a recursion derives too many rows")
+def _limit_growth(evaluator: Evaluator) -> None:
+    """Raise TooMuchWork if a table that feeds itself has too many rows, or a few huge ones."""
+    for table in _recursive_tables(evaluator.program):
+        rows = evaluator.count(table)
+        if rows > ROWS or (rows < FEW_ROWS and len(repr(evaluator.contents(table))) > CHARACTERS):
+            raise TooMuchWork(f"a recursion makes {table} too large")
+
+
+@once_per_program
+def _recursive_tables(program: ir.Program) -> list[str]:
+    """Return the user's tables that get rows from their own, without an event."""
+    feeds = defaultdict[str, set[str]](set)
+    for rule in program.rules:
+        if "." not in rule.head and rule.op != "<-" and not is_ephemeral(program, rule):
+            for atom in atoms_of(rule):
+                feeds[atom.collection].add(rule.head)
+    later = {rule.head for rule in program.rules if rule.op in ("<+", "<+-")}
+    return [one for one in sorted(later) if one in reachable_from(feeds[one], feeds.__getitem__)]
 
 
 def within_limit[T](evaluator: Evaluator, tick: Callable[..., T], *arguments: Any) -> T:
     """Take a tick of an evaluator by calling `tick`, and apply the limits of `limited_work`."""
     if (limit := WORK_LIMIT.get()) is None:
         return tick(*arguments)
+    _limit_growth(evaluator)
     limit.begin_tick(evaluator)
     try:
         return tick(*arguments)

@@ -1,5 +1,6 @@
 """Near its memory limit, a node of a program refuses inserts and suspends an endless recursion."""
 
+import asyncio
 from unittest.mock import Mock
 
 import pytest
@@ -24,12 +25,13 @@ from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import MessageKind, pack
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node.clients import admission
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.recovery.endless_recursion import EndlessRecursions
 from bloomish.runtime.node.status import memory_usage
 from bloomish.runtime.node.status.memory_usage import MemoryUsage
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
-from tests.runtime.node.clients.test_requests import started, ticks
+from tests.runtime.node.clients.test_requests import Caller, started, ticks
 from tests.runtime.node.step.test_spilled_messages import refusal_of
 from tests.runtime.node.step.test_ticks import Queue
 from tests.runtime.node.support import in_virtual_time
@@ -102,9 +104,7 @@ async def test_only_the_inputs_that_add_rows_are_refused(look_at):
     await node.close()
 
 
-@pytest.mark.slow
-@in_virtual_time
-async def test_a_queue_does_not_keep_a_full_node_from_deleting(look_at):
+def node_with_a_queue():
     planned = coordinate(Cluster(x=Stock)).deployed
     (role,) = planned.deployment.roles
     assert local_queues(role.program)
@@ -115,6 +115,31 @@ async def test_a_queue_does_not_keep_a_full_node_from_deleting(look_at):
         values=Values(),
     )
     node.begin()
+    return node
+
+
+@pytest.mark.slow
+@in_virtual_time
+async def test_inserts_wait_while_a_queue_is_long(monkeypatch):
+    monkeypatch.setattr(admission, "LONG_QUEUE", 0)
+    node = node_with_a_queue()
+    node.evaluator.insert("add", [(1,)])
+    node.evaluator.insert("remove", [(1,)])
+    node.evaluator.tick(0.0)
+    node.evaluator.tick(0.0)
+    waiting = Caller(node)
+    waiting.ask(1, "insert", "add", ((2,),))
+    assert waiting.holds
+    node.loop.schedule_tick()
+    await asyncio.sleep(2 * admission.LOOK)
+    assert [error for _, error, _ in await waiting.answers()] == [None]
+    await node.close()
+
+
+@pytest.mark.slow
+@in_virtual_time
+async def test_a_queue_does_not_keep_a_full_node_from_deleting(look_at):
+    node = node_with_a_queue()
     look_at(node, 90)
     refused = [name for name in ("add", "remove", "look") if await refusal_of(node, name, 1)]
     assert refused == ["add"]
@@ -182,14 +207,16 @@ async def test_an_endless_recursion_is_suspended_until_its_rows_are_deleted(look
 
 
 @pytest.mark.parametrize(
-    ("counts", "is_suspended"), [((700, 750, 800), False), ((200, 400, 800), True)]
+    ("counts", "size", "is_suspended"),
+    [((700, 750, 800), 1, False), ((200, 400, 800), 1, True), ((1, 2, 3), 4_000, True)],
 )
-def test_a_recursion_whose_rows_multiply_is_suspended_sooner(counts, is_suspended):
+def test_a_recursion_whose_rows_or_bytes_multiply_is_suspended_sooner(counts, size, is_suspended):
     program = compile(Routes).program
     suspended = Mock(rules=add_runtime_rules(program)[1].views, views={})
     suspended.suspend.return_value = "input", ()
     evaluator = Mock()
     recursions = EndlessRecursions(program, evaluator, suspended)
+    evaluator.contents.return_value = [("x" * size,)]
     for evaluator.count.return_value in counts:
         failures = recursions.check(0, lambda further: further / 400_000)
     assert bool(failures) == is_suspended

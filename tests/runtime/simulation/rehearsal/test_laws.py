@@ -222,7 +222,8 @@ def test_a_huge_join_makes_the_rehearsal_give_up(evaluator, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "rule", ["(s + s) <= texts(s)", '(s + t) <+ texts(s) & each(t, ("a", "b"))']
+    "rule",
+    ["(s + s) <= texts(s)", "(s + s) <+ texts(s)", '(s + t) <+ texts(s) & each(t, ("a", "b"))'],
 )
 def test_check_survives_a_doubling_recursion_with_little_memory(rule, tmp_path):
     (file := tmp_path / "doubles.py").write_text(
