@@ -53,7 +53,8 @@ def with_compiled_services(target: Target) -> Target:
             roles.append(replace(role, name=name, program=compiled.program))
             python[name] = compiled.externals
     cluster = CompiledCluster(replace(deployment, roles=tuple(roles)), python)
-    return replace(target_for_cluster(target.spec, cluster), diagnostics=target.diagnostics)
+    whole = target_for_cluster(target.spec, cluster)
+    return replace(whole, diagnostics=target.diagnostics, runs_as_written=target.runs_as_written)
 
 
 def _programs_by_role(service: Compiled, role: str, kept: str) -> dict[str, Compiled]:

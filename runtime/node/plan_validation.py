@@ -77,6 +77,7 @@ def require_complete_plan(target: Target, needer: str, gaps: Iterable[str] | Non
 
     With `gaps`, the plan's other gaps do not count.
     """
+    _require_stated_mode(target, needer)
     require_no_gap(target, needer, plan_gaps(target.warnings) if gaps is None else gaps)
     plain = target.uncoordinated
     if plain is None or plain.accepts_missing_proofs or has_applied_saved_plan(target):
@@ -86,6 +87,19 @@ def require_complete_plan(target: Target, needer: str, gaps: Iterable[str] | Non
 
     if failure := failure_of_rehearsal(plain, target.spec):
         raise BloomishError(f"{needer} needs a plan that passes its rehearsal\n{failure}")
+
+
+def _require_stated_mode(target: Target, needer: str) -> None:
+    """Raise if programs would run as written only because their cluster also has a service."""
+    names = sorted({one.program.name for one in target.programs if one.program.service is None})
+    is_stated = target.spec.coordinate is not None or target.runs_as_written
+    if names and not is_stated and any(one.program.service for one in target.programs):
+        raise BloomishError(
+            f"{needer} with a service cannot coordinate {', '.join(names)}, so a crash or a race "
+            "could change the results",
+            fix="run the service in a cluster of its own. If your rules handle all faults, write "
+            "`Cluster(...).as_written()`",
+        )
 
 
 async def require_plan_or_cluster(

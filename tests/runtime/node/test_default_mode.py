@@ -232,3 +232,32 @@ def test_sim_leaves_out_no_claim_unasked(tmp_path, capsys):
     assert run(["sim", str(file), "--seeds", "1"]) == 2
     assert "has claims" in capsys.readouterr().err
     assert run(["sim", "bloomish.programs.lock_server", "--seeds", "3"]) == 0
+
+
+MIXED = """
+from bloomish import *
+
+(text,) = variables("text")
+
+class Notes(Service):
+    notes = table(text=str)
+    write = operation(text=str)
+    notes(text) <+ write(text)
+
+class Audit(Program):
+    add = input(text=str)
+    kept = table(text=str)
+    kept <= add
+
+cluster = Cluster(notes=Notes, audit=Audit)"""
+
+
+def test_a_program_beside_a_service_runs_as_written_only_if_that_is_stated(tmp_path, capsys):
+    (mixed := tmp_path / "mixed.py").write_text(MIXED)
+    (stated := tmp_path / "stated.py").write_text(f"{MIXED}.as_written()")
+    briefly = ["--for", "0.1", "--data", str(tmp_path / "data")]
+    assert run(["run", str(mixed), *briefly]) == 2
+    assert "with a service cannot coordinate Audit" in capsys.readouterr().err
+    assert run(["run", str(stated), "--for", "0.1"]) == 0
+    assert run(["run", str(mixed), "--no-coordinate", *briefly]) == 0
+    assert run(["run", str(mixed), *briefly]) == 0, "a stored cluster always starts"
