@@ -135,7 +135,8 @@ class RemoteNode(SharedState):
     async def insert(self, collection: str, rows: Iterable[Sequence[object]]) -> None:
         """Insert rows into an input.  Return when the tick that took them is committed.
 
-        All rows share one tick, unless they are too big for one message of 16 MiB.
+        All rows share one tick, unless they are too big for one message of 16 MiB.  So equal rows
+        count once: give each event an id.
         Raise RequestFailed and insert nothing if a row does not fit the columns.  Raise
         RowsRejected if some of the rows were late, or made the tick fail; the others are in.
         """
