@@ -148,6 +148,7 @@ class CatchUpDriver:
             "rejected": sorted(exchange.rejected),
             "stranded": [*sharing.stranded],
             "own_entries": [entry.table for entry in sharing.own_entries],
+            "is_late_loss": self._greetings is not None and self._greetings.is_late_loss,
         }
 
     def stop(self) -> None:
@@ -169,6 +170,8 @@ class CatchUpDriver:
             self._unrecoverable and self._exchange.has_lost_disk()
         )
         was_holding, self._is_holding = self._is_holding, bool(waits)
+        if self._greetings is not None and not (self._is_holding or self._is_cut_off):
+            self._greetings.has_taken_inputs = True
         if was_holding:  # a held request may have timed out, or may go on
             self._transport.context.clients.congestion_changed()
         if not self._is_holding and self._exchange.has_lost_disk():

@@ -153,6 +153,10 @@ class DiskHandshake:
         self._lost: dict[str, str] = {} if has_log else kept.get("lost", {})
         """For each peer that knows another disk of this node: the name of that disk."""
         self._has_caught_up: bool = kept.get("caught_up", False)
+        self.is_late_loss: bool = kept.get("late_loss", False)
+        """Whether the node may have counted on before it learned that it had lost its disk."""
+        self.has_taken_inputs = store is not None and not store.is_new
+        self._counts = needs.counts
         self._replaces: list[str] = kept.get("replaces", [])
         self._disk: str = "" if has_log else kept.get("disk", "")
         self._first_name: str = kept.get("first_name", "")
@@ -208,8 +212,9 @@ class DiskHandshake:
             more = {"known": self._known, **({"history": self._history} if self._history else {})}
             more |= {"first_name": self._first_name} if self._first_name else {}
             more |= {ORIGIN: self._complete_origin} if self._complete_origin else {}
-            caught_up = {"caught_up": True} if self._has_caught_up else {}
-            self._store.set_note(NOTE, json.dumps(own | more | caught_up | self.rebuilds.note()))
+            marks = {"caught_up": self._has_caught_up, "late_loss": self.is_late_loss}
+            marks = {name: True for name, is_set in marks.items() if is_set}
+            self._store.set_note(NOTE, json.dumps(own | more | marks | self.rebuilds.note()))
 
     # -- what others are told
 
@@ -366,6 +371,9 @@ class DiskHandshake:
         is_first = not self._lost
         self._lost[peer] = known
         self._has_caught_up &= not is_first
+        self.is_late_loss |= (
+            is_first and self._counts and self.has_taken_inputs and not self.is_copy
+        )
         if is_first and self._is_guarded:
             self._context.log.error("%s", self._disk_loss_message())
             self.on_loss()
@@ -449,7 +457,7 @@ class DiskHandshake:
             return is_rebuilt
         self._complete_origin = self._origin
         self._replaces = [*dict.fromkeys((*self._replaces, *self._lost.values()))]
-        self._lost = {}
+        self._lost, self.is_late_loss = {}, False
         self._save_known_disks()
         self._context.log.warning("an operator has accepted the loss of this node's earlier disk")
         await self._shake_hands_with(self._peers)

@@ -677,6 +677,8 @@ def _harms_of_a_lost_disk(shared: CatchUpStatus) -> Iterator[str]:
         yield f"It cannot get the earlier rows of {tables} from its peers"
     if tables := ", ".join(f"`{table}`" for table in shared["own_entries"]):
         yield f"It cannot fetch its own entry of {tables}, and may have counted on without it"
+    elif shared.get("is_late_loss"):
+        yield "It took inputs before any peer answered, so its counters may lack these increments"
 
 
 def _of_lost_calls(up: Mapping[str, Status], former: Collection[str]) -> Iterator[Finding]:

@@ -179,6 +179,28 @@ def test_a_counter_on_a_copy_of_its_folder_waits_although_no_peer_runs(site_of):
         holds(site, "counts", [(A, 11_111), (B, 0), (C, 0)])
 
 
+def test_status_fails_if_a_counter_went_on_from_an_empty_disk_without_any_peer(site_of):  # noqa: F811
+    with site_of(Site, GOSSIP) as site:
+        site.start(A, B, C)
+        insert(site, A, "bump", [(10,)])
+        holds(site, "counts", [(A, 10), (B, 0), (C, 0)])
+        site.replace_disk(A)
+        holds(site, "counts", [(A, 10), (B, 0), (C, 0)])
+        until(lambda: site.is_ready(A))
+        site.run("status")  # its peers ran, so it only warns
+        site.run(f"members replace {A} --empty")
+        site.stop(B, C)
+        site.replace_disk(A)
+        insert(site, A, "bump", [(5,)])
+        site.start(B, C)
+        site.status("its counters may lack these increments")
+        site.restart(A)
+        site.status("its counters may lack these increments")
+        site.run("status", 1)
+        site.run(f"members replace {A} --empty")
+        site.wait_for_health()
+
+
 def test_a_restored_counter_waits_for_nobody(site_of):  # noqa: F811
     with site_of(Site, GOSSIP) as site:
         site.start(A, B, C)
