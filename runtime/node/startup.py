@@ -314,7 +314,7 @@ def make_node(
             )
     is_coordinated = bool(file.spec.coordinate and program.service is None and not newest.hosted)
     node = Node(
-        _with_stopped_timers(program) if options.is_drained else program,
+        _for_a_drain(program) if options.is_drained else program,
         evaluator,
         transport,
         values=version.values,
@@ -340,15 +340,20 @@ def make_node(
     return node
 
 
-def _with_stopped_timers(program: ir.Program) -> ir.Program:
-    """Return a program in which only the timers of protocols fire."""
+def _for_a_drain(program: ir.Program) -> ir.Program:
+    """Return a program in which only the timers of protocols fire, and backlogs arrive in order.
+
+    Otherwise a whole backlog would share one tick, and its rows would race with each other.
+    """
     protocols = tuple(f"{guard.scope}." for guard in program.guards)
 
-    def stopped(collection: ir.Collection) -> ir.Collection:
+    def calmed(collection: ir.Collection) -> ir.Collection:
+        if collection.kind == "channel" and collection.durable:
+            return replace(collection, fifo=True)
         is_users = collection.kind == "periodic" and not collection.name.startswith(protocols)
         return replace(collection, period=NEVER) if is_users else collection
 
-    return replace(program, collections=tuple(map(stopped, program.collections)))
+    return replace(program, collections=tuple(map(calmed, program.collections)))
 
 
 def _take_over_store(handover: UpgradeHandover, newest: Version) -> Store:

@@ -14,6 +14,7 @@ from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.storage_program import hosted_version, require_replicable
 from bloomish.runtime.node.plan_validation import load_validated_target, require_complete_plan
+from bloomish.runtime.node.recovery.saved_rows import NOTE as DROPPED
 from bloomish.runtime.node.replica.adopted_plan import node_version
 from bloomish.runtime.node.replica.inserted_mechanisms import seal_wiring
 from bloomish.runtime.node.replica.log_discovery import log_prefixes
@@ -74,10 +75,12 @@ class Migration:
             ):
                 (old := Path(scratch, "old")).mkdir()
                 (new := Path(scratch, "new")).mkdir(mode=0o700)
-                stores = self._new_stores(declared, self._drained(declared, written, old))
+                drained = self._drained(declared, written, old)
+                stores = self._new_stores(declared, drained)
                 history = token_hex(8)
                 for path, (version, rows) in stores.items():
-                    _write_store(new / path.relative_to(root), version, rows, history)
+                    dropped = drained[path.stem].dropped if path.stem in drained else ""
+                    _write_store(new / path.relative_to(root), version, rows, history, dropped)
                 if not dry_run:
                     sync_folder(new)
                     new.rename(root)
@@ -123,7 +126,9 @@ class Migration:
             assert program is not None
             with closing(Store(copy, name, program, stored[name].values, TABLES)) as opened:
                 tables = {table: [*rows] for table, rows in (opened.tables() or {}).items()}
-            found[name] = DrainedNode(name, written.role_of_node(name).program, program, tables)
+                dropped = opened.notes().get(DROPPED, "")
+            source = written.role_of_node(name).program
+            found[name] = DrainedNode(name, source, program, tables, dropped)
         return found
 
     def _new_stores(
@@ -157,9 +162,10 @@ def _stored_version(file: ClusterFile, declared: Roles, store: Path) -> Version:
     return own_rules(saved, store, newest)
 
 
-def _write_store(path: Path, version: Version, rows: Rows, history: str) -> None:
+def _write_store(path: Path, version: Version, rows: Rows, history: str, dropped: str) -> None:
     """Write a store that takes no rows from an old one, which would send them a second time."""
     notes = {NOTE: json.dumps({"history": history}), PLAN: plan_note(version)}
     notes[CHOICES] = json.dumps(choices_note(version))
+    notes |= {DROPPED: dropped} if dropped else {}
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     replace_store(path, path.stem, version.program, version.values, TABLES, rows, 0, notes)

@@ -46,6 +46,8 @@ class DrainedNode:
     source: ir.Program
     program: ir.Program
     tables: Mapping[str, Sequence[Row]]
+    dropped: str
+    """The store's note with the rows that the node has rejected, or ""."""
 
     def cells(self, table: ir.Collection) -> Iterator[dict[str, object]]:
         """Yield each row of a table by the names of its columns."""

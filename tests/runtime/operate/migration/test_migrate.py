@@ -90,6 +90,19 @@ def test_a_row_on_its_way_acts_once_in_another_mode(old, new, logs, tmp_path):
         assert len(site.nodes["server-0"].status()["logs"]) == logs
 
 
+def test_a_backlog_arrives_in_order_and_a_rejected_row_stays_listed(tmp_path):
+    with stopped_site(tmp_path, "") as site:
+        site.start(WEB)
+        for number in (3, 2**63 - 1, 4):  # the second one overflows
+            site.nodes[WEB].insert("add", [(1, number)])
+        site.stop(WEB)
+        set_new_mode(site, COORDINATED)
+        migrate(site)
+        site.found(*NAMES)
+        add(site, 1, 5, 12345)
+        assert site.run("rejected")[1].count(str(2**63 - 1)) >= len(SERVERS)
+
+
 @pytest.mark.parametrize("mode", [COORDINATED, ""], ids=["with a log", "as written"])
 def test_a_sender_with_its_old_folder_repeats_no_row(mode, tmp_path):
     with stopped_site(tmp_path, mode) as site:
