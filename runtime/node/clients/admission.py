@@ -94,6 +94,7 @@ class Admission:
         self._needless = needless
         # A queue stores all inputs alike for a moment.  Those that delete must not seem to add.
         self._program = bypassed(program) or program
+        declared = {one.name for one in core.evaluator.program.collections}
         self._queues = {
             path: {
                 atom.collection
@@ -102,7 +103,7 @@ class Admission:
                 for atom in atoms_of(rule)
             }
             for path in local_queues(program)
-            if any(one.name == f"{path}.queue" for one in program.collections)
+            if {f"{path}.queue", f"{path}.busy"} <= declared
         }
         """For each inserted queue: the collections whose rows enter it."""
         self._core = core
@@ -114,7 +115,6 @@ class Admission:
             for collection in program.collections
             if collection.kind == "channel"
         }
-        declared = {one.name for one in core.evaluator.program.collections}
         levels = (f"{SERVING}.{level}" for level in (SHORTAGE, CRITICAL_SHORTAGE))
         self._told_rules = {level: "" for level in levels if level in declared}
         """For each input that tells a service's rules of a shortage: what it has last told them."""
