@@ -13,6 +13,10 @@ from bloomish.targets.roles_and_nodes import Roles
 
 NODE = "{node}"
 """Stands for the name of a process in the path of a data folder."""
+_EACH_FOLDER = (
+    "bring the data folders of all nodes to this machine. If each node has a folder of its own, "
+    "write `{node}` for its name, as in `--data 'state/{node}'`"
+)
 
 
 def folder_of(data: Path, process: str) -> Path:
@@ -40,6 +44,8 @@ def copy_stores(roles: Roles, data: Path, absent: Set[str], folder: Path) -> dic
             copies[node] = _copy_of_group(node, present, data, folder)
         elif node not in absent:
             copies[node] = _copy(node, data, folder)
+    if not copies:
+        raise BloomishError(f"no node has a store in {data}", fix=_EACH_FOLDER)
     return copies
 
 
@@ -63,8 +69,8 @@ def _copy(name: str, data: Path, folder: Path) -> Path:
     if not store.exists():
         raise BloomishError(
             f"{name} has no store {store}",
-            fix="bring the data folders of all nodes to this machine. If that node stores "
-            f"nothing, or has lost its disk, add `--without {name}`",
+            fix=f"{_EACH_FOLDER}. If that node stores nothing, or has lost its disk, add "
+            f"`--without {name}`",
         )
     missing = missing_file_suffixes(store)
     try:

@@ -90,6 +90,14 @@ def test_a_row_on_its_way_acts_once_in_another_mode(old, new, logs, tmp_path):
         assert len(site.nodes["server-0"].status()["logs"]) == logs
 
 
+def test_a_folder_without_any_store_is_refused(tmp_path):
+    with stopped_site(tmp_path, "") as site:
+        (empty := tmp_path / "empty").mkdir()
+        without = [word for name in NAMES for word in ("--without", name)]
+        status, said = site.run("migrate", "--data", empty, "--to", tmp_path / "new", *without)
+        assert status == 2 and "no node has a store" in said and "state/{node}" in said
+
+
 def test_a_backlog_arrives_in_order_and_a_rejected_row_stays_listed(tmp_path):
     with stopped_site(tmp_path, "") as site:
         site.start(WEB)
