@@ -269,7 +269,7 @@ class Admission:
         sender = self._transport.context.address
         what = f"{sender} takes no rows for {receiver}, which has not acknowledged "
         what += byte_size_text(size)
-        fix = f"start {receiver}, or wait until it has caught up. "
+        fix = f"start {receiver} if it is down, and wait until it has caught up. "
         if size >= self._outbox_bytes:
             fix += f"For a larger outbox, start {sender} with a higher {OUTBOX_VARIABLE}"
             return str(Message(f"{what}; its outbox is full", fix))

@@ -6,7 +6,9 @@ fixed text, unless its own text can come only from the request.
 """
 
 import logging
+import time
 from contextlib import suppress
+from functools import lru_cache
 
 from bloomish.ir.control_characters import as_one_line
 from bloomish.ir.errors import BloomishError, Message
@@ -57,5 +59,11 @@ class ErrorRedactor:
 
 def unavailable_problem(fault: BloomishError) -> Problem:
     """Return `unavailable_problem` without its cause, which would name addresses and files."""
-    log.warning("%s", Message(as_one_line(fault.what), as_one_line(fault.fix)))
+    _warn_once(Message(as_one_line(fault.what), as_one_line(fault.fix)), int(time.monotonic()))
     return Problem("unavailable", ERRORS["unavailable"][1])
+
+
+@lru_cache(maxsize=64)
+def _warn_once(message: Message, second: int) -> None:
+    """Log a message once in a second.  An overloaded service turns thousands of calls away."""
+    log.warning("%s", message)
