@@ -218,6 +218,18 @@ class RoleRules:
 
     # -- which of them can be merged
 
+    def beside_logs(self) -> list[str]:
+        """Return the durable tables of a replica that inputs or messages write past its logs."""
+        logs = log_prefixes_with_timers(self._program)
+        tables = (one for one in self.written if logs and self.declared[one].durable)
+        triggers = {one: self.triggers(self._writers[one]) for one in tables}
+        return [
+            table
+            for table, events in triggers.items()
+            if events and not any(name.startswith(logs) for name in events)
+            if not self.is_of_protocol(table)
+        ]
+
     def judge(self, table: str, is_replicated: bool) -> SharedTable:
         """Return what holds for a shared table."""
         logs = log_prefixes_with_timers(self._program)

@@ -387,6 +387,8 @@ class CatchUpStatus(TypedDict):
     """The tables of which the node has rejected a fetched row."""
     stranded: Sequence[str]
     """The tables whose rows an empty disk would lack for good."""
+    unrestored: NotRequired[Sequence[str]]
+    """The tables of a log's replica that neither the log nor a fetch brings back."""
     is_late_loss: NotRequired[bool]
     """Whether the node may have counted on before it learned that it had lost its disk."""
     own_entries: Sequence[str]

@@ -303,8 +303,8 @@ async def add_member(
                 f"{name} is a member, but with another disk",
                 fix=lost_disk_fix(name),
             )
-        shared = None if name in before or force else (await node.status()).get("catch_up")
-        if shared and shared["stranded"]:
+        shared = (await node.status()).get("catch_up")
+        if shared and shared["stranded"] and not (name in before or force):
             tables = ", ".join(f"`{table}`" for table in shared["stranded"])
             raise BloomishError(
                 f"{name} would lack the earlier rows of {tables} for good: neither the log nor its "
@@ -330,7 +330,9 @@ async def add_member(
             return f"{name} to take the state from the others"
 
         await log.wait_until_done(waits_for)
-        if before.get(name, disk) != disk and (own := (await log.log_state()).get("own_tables")):
+        own = [*(await log.log_state()).get("own_tables", ())]
+        own += (one for one in (shared.get("unrestored", ()) if shared else ()) if one not in own)
+        if before.get(name, disk) != disk and own:
             log.say(
                 f"{name} has not got back its rows in {', '.join(own)}: each node has its own\n"
                 "  help: insert them again from your records"

@@ -140,7 +140,7 @@ class CatchUpDriver:
         """Return what `health.py` needs, if the node shares any table."""
         exchange = self._exchange
         sharing = exchange.sharing
-        if not (sharing.tables or sharing.stranded or sharing.own_entries):
+        if not (sharing.tables or sharing.stranded or sharing.own_entries or sharing.unrestored):
             return None
         return {
             "after_loss": self.why_not_ready() if exchange.has_lost_disk() else "",
@@ -148,6 +148,7 @@ class CatchUpDriver:
             "rejected": sorted(exchange.rejected),
             "stranded": [*sharing.stranded],
             "own_entries": [entry.table for entry in sharing.own_entries],
+            "unrestored": [*sharing.unrestored],
             "is_late_loss": self._greetings is not None and self._greetings.is_late_loss,
         }
 

@@ -46,6 +46,8 @@ class Sharing(NamedTuple):
     own_entries: tuple[OwnEntry, ...] = ()
     counts_at: frozenset[str] = frozenset()
     """The events at which the node counts on from a table.  Such a timer waits as inputs do."""
+    unrestored: tuple[str, ...] = ()
+    """The tables of a log's replica that neither the log nor a fetch brings back."""
 
 
 def sharing_of(
@@ -92,7 +94,11 @@ def _sharing(
     kept = frozenset().union(*(one.kept for one in shared.values()))
     compares_with = tuple(peers) if tables else ()
     counts_at = counting_events(rules, [*shared.values()])
-    return Sharing(compares_with, tuple(tables), stranded, kept, rosters, own, counts_at)
+    merged = {table.name for table in tables if table.is_merged}
+    unrestored = tuple(name for name in rules.beside_logs() if name not in merged)
+    return Sharing(
+        compares_with, tuple(tables), stranded, kept, rosters, own, counts_at, unrestored
+    )
 
 
 def add_merge_rules(program: ir.Program, sharing: Sharing) -> ir.Program:

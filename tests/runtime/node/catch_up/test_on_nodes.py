@@ -465,6 +465,8 @@ def test_a_replica_that_joins_a_log_fetches_what_bypasses_it_or_is_refused(site_
         holds(site, "likes", [("tea",)])
         site.restart(A)
         site.wait_for_health()
+        site.replace_disk(A)
+        assert f"{A} has not got back its rows in places:" in site.run(f"members replace {A}")
 
 
 def test_status_fails_for_a_table_that_stays_different_and_for_a_rejected_row(site_of):  # noqa: F811
